@@ -36,6 +36,8 @@ type Conn struct {
 	watcher atomic.Pointer[Identity]
 	// hasSecret is true if this side's identity has a secret.
 	hasSecret bool
+	// isClient is true if this side has dialed with a client's certificate from its secret.
+	isClient bool
 	// offered are the ALPN protocols of a caller at the peer port. The handshake sets them.
 	offered []string
 }
@@ -140,7 +142,7 @@ func (c *Conn) Read(b []byte) (int, error) {
 
 func (c *Conn) handshakeError(err error) *HandshakeError {
 	if c.hasSecret {
-		err = blameSecret(err)
+		err = blameSecret(err, c.isClient)
 	}
 	return &HandshakeError{seedtag.Wrap(err, c.offered)}
 }
@@ -428,6 +430,7 @@ func (i *Identity) dial(ctx context.Context, address string, m *material, config
 		return nil, err
 	}
 	c := &Conn{raw: &rawConn{Conn: conn}, hasSecret: i.opts.hasSecret()}
+	c.isClient = m.self != nil && i.node == ""
 	i.refuseRevoked(m, config, c)
 	secured := tls.Client(c.raw, config)
 	c.secured.Store(secured)

@@ -128,6 +128,20 @@ func TestSidesThatShareAnySecretConnect(t *testing.T) {
 	}
 }
 
+func TestAClientAtAPeerPortIsToldOfThePortAndNotOfTheSecret(t *testing.T) {
+	for secret, want := range map[string]string{oldSecret: "its peer port", newSecret: "a different secret"} {
+		peers := listen(t, mustLoad(t, Options{Secret: oldSecret}, "n1"), ForPeers)
+		conn, err := mustLoad(t, Options{Secret: secret}, "").Dial(t.Context(), peers.address)
+		if err == nil {
+			_, err = conn.Read(make([]byte, 1))
+			_ = conn.Close()
+		}
+		require.ErrorContains(t, err, want)
+		require.Error(t, <-peers.ends)
+		_ = (<-peers.conns).Close()
+	}
+}
+
 func TestASecretsCertificatesKeepNamesAndRights(t *testing.T) {
 	o := Options{Secret: oldSecret}
 	n1, n2, client := mustLoad(t, o, "n1"), mustLoad(t, o, "n2"), mustLoad(t, o, "")
