@@ -3,8 +3,11 @@ package table
 import (
 	"context"
 	"errors"
+	"iter"
+	"slices"
 	"sync"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/paging"
 	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -99,6 +102,28 @@ func (l *localReads) Range(_ context.Context, opts model.RangeOptions) (model.Ra
 	l.selected.Range = opts
 	err := l.read(&l.selected)
 	return l.selected.Result, err
+}
+
+// scan is from.scan. A chunk is valid until the next chunk, get or Range.
+func (l *localReads) scan(from source, opts model.RangeOptions) iter.Seq2[[]model.Item, error] {
+	if l == nil {
+		return from.scan(opts)
+	}
+	ctx, _ := from.store()
+	opts.MaxBytes = pageBytes
+	return func(yield func([]model.Item, error) bool) {
+		for page, err := range paging.Read(ctx, l, opts, uint64(opts.Limit)) {
+			if err != nil {
+				yield(nil, err)
+				return
+			}
+			for chunk := range slices.Chunk(page.Items, chunkItems) {
+				if !yield(chunk, nil) {
+					return
+				}
+			}
+		}
+	}
 }
 
 // getLeading is the function of that name. The items are valid until its next call.
