@@ -4,10 +4,8 @@ import (
 	"context"
 	"errors"
 	"iter"
-	"slices"
 	"sync"
 
-	"github.com/ledgerkv/ledgerkv/internal/api/paging"
 	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -110,20 +108,7 @@ func (l *localReads) scan(from source, opts model.RangeOptions) iter.Seq2[[]mode
 		return from.scan(opts)
 	}
 	ctx, _ := from.store()
-	opts.MaxBytes = pageBytes
-	return func(yield func([]model.Item, error) bool) {
-		for page, err := range paging.Read(ctx, l, opts, uint64(opts.Limit)) {
-			if err != nil {
-				yield(nil, err)
-				return
-			}
-			for chunk := range slices.Chunk(page.Items, chunkItems) {
-				if !yield(chunk, nil) {
-					return
-				}
-			}
-		}
-	}
+	return scanPages(ctx, l, opts)
 }
 
 // getLeading is the function of that name. The items are valid until its next call.
