@@ -9,8 +9,8 @@ import (
 // them, and the former timeline has their only copy, so their last backups outlive that timeline's series.
 
 // leftOut returns, by series, the placed groups of former timelines that were not dropped, and whose names no later
-// series has. They are compared by name, because a group that is restored on its own gets a new ID.
-func (m *manifest) leftOut() map[*series][]*groupHistory {
+// series had by the cutoff. They are compared by name, because a group that is restored on its own gets a new ID.
+func (m *manifest) leftOut(cutoff int64) map[*series][]*groupHistory {
 	found := map[*series][]*groupHistory{}
 	// An unconfirmed backup may lack writes, so it does not replace a confirmed one.
 	later, laterConfirmed := map[string]bool{}, map[string]bool{}
@@ -27,8 +27,11 @@ func (m *manifest) leftOut() map[*series][]*groupHistory {
 			}
 		}
 		for _, g := range s.Groups {
-			later[g.Name] = true
-			replaced[g.Name] = true
+			// A program may have created the name by mistake, so the operator gets the usual time to notice.
+			if g.AbsentAt < cutoff {
+				later[g.Name] = true
+				replaced[g.Name] = true
+			}
 		}
 	}
 	return found

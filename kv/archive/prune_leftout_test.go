@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/ledgerkv/ledgerkv/raft"
 )
 
 // restoreWithoutTenants archives the placed stores "a" and "b", and then begins a timeline that lacks them.
@@ -22,9 +24,13 @@ func (f *fixture) restoreWithoutTenants() time.Time {
 	return before
 }
 
-// pruneMuchLater returns the names of the groups that a prune leaves of the first timeline.
-func (f *fixture) pruneMuchLater() (names []string) {
+func (f *fixture) pruneMuchLater() []string {
 	time.Sleep(3 * maxRun)
+	return f.pruneNow()
+}
+
+// pruneNow takes a backup, and returns the names of the groups that a prune then leaves of the first timeline.
+func (f *fixture) pruneNow() (names []string) {
 	f.history(1)
 	_, err := f.Prune(f.t.Context(), time.Hour)
 	require.NoError(f.t, err)
@@ -51,8 +57,9 @@ func TestPruneKeepsALeftOutGroupUntilItsNameIsBackedUpAgain(t *testing.T) {
 		require.ErrorIs(t, err, ErrOutOfRange, "what is left is no cluster")
 
 		restored := f.addGroup("a", Store)
-		restored.ID = 9
+		restored.ID = raft.GroupID(time.Now().UnixMilli())
 		restored.placement = &Placement{Replicas: 1}
+		require.Equal(t, []string{"a", "b"}, f.pruneNow(), "the new group may be a mistake")
 		require.Equal(t, []string{"b"}, f.pruneMuchLater())
 	})
 }
