@@ -105,10 +105,13 @@ const headlineStyle = `text{font:13px system-ui,sans-serif;fill:#1f2328}.title{f
 	`.page{fill:#fff;stroke:#d1d9e0}line{stroke:#1f2328}` +
 	`@media (prefers-color-scheme:dark){text{fill:#e6edf3}.page{fill:#0d1117;stroke:#3d444d}line{stroke:#e6edf3}}`
 
-// SVG returns a self-contained bar chart of the charted rows.
+// SVG returns a self-contained bar chart of the charted rows that were measured.
 func (h Headline) SVG(r *Report) string {
 	columns := slices.DeleteFunc(h.columns(r), func(c HeadlineColumn) bool { return c.Color == "" })
-	rows := slices.DeleteFunc(slices.Clone(h.Rows), func(row HeadlineRow) bool { return !row.Charted })
+	rows := slices.DeleteFunc(slices.Clone(h.Rows), func(row HeadlineRow) bool {
+		measured := func(c HeadlineColumn) bool { return len(row.result(r, c).Runs) > 0 }
+		return !row.Charted || !slices.ContainsFunc(columns, measured)
+	})
 	panelHeight := (len(columns) + 2) * panelLine
 	width, height := 2*panelWidth+panelMargin, (len(rows)+1)/2*panelHeight+2*panelMargin+panelLine
 	var b strings.Builder

@@ -310,6 +310,7 @@ func TestHeadlineHoldsTargetsAgainstTheBestPeer(t *testing.T) {
 	svg := h.SVG(r)
 	checkXML(t, svg)
 	require.Contains(t, svg, "110,000/s")
+	require.NotContains(t, svg, ">none<", "a row without results gets no panel")
 	require.NotRegexp(t, `NaN|Inf|%!|href`, svg)
 }
 
