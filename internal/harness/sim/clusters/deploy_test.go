@@ -35,6 +35,7 @@ func TestRareDeployments(t *testing.T) {
 		"a placed group elects its leader after a full restart":      2613,
 		"a leader stalls too briefly for the catalog to record it":   972,
 		"the target of an operator's move restarts as the move ends": 203,
+		"that target is ready again just before it has caught up":    795,
 	} {
 		require.NoError(t, Run(DrawDeployment(seed), RunOptions{}).Violation, name)
 	}
