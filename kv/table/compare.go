@@ -253,15 +253,22 @@ func (c *comparer) keys() indexKeys { return c.table.indexKeys(c.index.name, c.r
 
 // checkIndex fails unless the source has the generation that is being compared.
 func (c *comparer) checkIndex(from source) error {
-	stored, err := c.table.readAnyCatalog(from)
-	if err != nil {
-		return err
-	}
-	r := stored.Indexes[c.index.name]
-	if !r.Built() || r.Generation != c.record.Generation || r.Compact != c.record.Compact {
+	r, err := c.table.currentRecord(from, c.index, c.record)
+	if err == nil && !r.Built() {
 		return errNotComparable
 	}
-	return nil
+	return err
+}
+
+// currentRecord reads the record of an index again, and returns a zero one if it is of another generation. A comparison
+// needs it from the revision of its rows, because a restore invalidates an index and leaves the old entries.
+func (t *core) currentRecord(from source, x *index, earlier indexRecord) (indexRecord, error) {
+	stored, err := t.readAnyCatalog(from)
+	r := stored.Indexes[x.name]
+	if err != nil || r.Generation != earlier.Generation || r.Compact != earlier.Compact {
+		return indexRecord{}, err
+	}
+	return r, nil
 }
 
 // continueInBackground compares the remaining rows, unless the table has too many such runs. A later call begins

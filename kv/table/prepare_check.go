@@ -64,7 +64,11 @@ func (t *core) isMissing(tx *txn.Tx) (bool, error) {
 // compare fails if an index that is built differs from the table's rows.
 func (p *preparation) compare(ctx context.Context, t *core, x *index, r indexRecord) error {
 	var c *comparer
-	err := txn.Read(ctx, p.db, func(tx *txn.Tx) (err error) {
+	err := txn.Read(ctx, p.db, func(tx *txn.Tx) error {
+		current, err := t.currentRecord(inTx{tx}, x, r)
+		if !current.Built() {
+			return err
+		}
 		c, err = t.beginComparison(inTx{tx}, x, r)
 		return err
 	})
@@ -89,6 +93,9 @@ func (p *preparation) compareUnfinished(ctx context.Context, t *core, x *index, 
 	keys := t.indexKeys(x.name, r)
 	return txn.Read(ctx, p.db, func(tx *txn.Tx) error {
 		from := inTx{tx}
+		if current, err := t.currentRecord(from, x, r); !current.Maintained() {
+			return err
+		}
 		if denied, err := t.referencesDenied(from, keys); denied || err != nil {
 			return err // The user can't continue the build either.
 		}
