@@ -1,12 +1,14 @@
 package conformance_test
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"iter"
 	"log/slog"
 	"os"
 	"path/filepath"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -87,21 +89,37 @@ func removeSecond(t *testing.T, hosts []*kv.Host) {
 	require.Eventually(t, func() bool { return len(hosts[0].Node().Cluster().Nodes) == 1 }, time.Minute, time.Millisecond)
 }
 
+// peerDrops is a log that notes when its node drops a peer.
+type peerDrops struct{ seen atomic.Bool }
+
+func (l *peerDrops) Write(line []byte) (int, error) {
+	if bytes.Contains(line, []byte("a node is no longer a peer")) {
+		l.seen.Store(true)
+	}
+	return len(line), nil
+}
+
 func TestHandlesOfARemovedNodeConnectWithASecret(t *testing.T) {
-	ctx := within(t, 20*time.Second)
+	ctx := within(t, time.Minute)
+	var drops peerDrops
 	identity, err := secure.Load(secure.Options{Secret: "Zk3vQ8pLr1XwT7uYb2NcH5dJm9AeG4sKo6fVi0RxWqE="})
 	require.NoError(t, err)
 	hosts := openSecurePair(t, func(name string) *secure.Identity {
 		own, err := identity.ForNode(name)
 		require.NoError(t, err)
 		return own
+	}, func(opts *kv.HostOptions) {
+		if opts.Node.ID == "n2" {
+			opts.Node.Logger = slog.New(slog.NewTextHandler(&drops, nil))
+		}
 	})
 	_, err = hosts[1].CreateGroup(ctx, kv.NewGroup{Name: tenant, Nodes: []string{"n1"}})
 	require.NoError(t, err)
 	require.NoError(t, increment(ctx, hosts[1].Store("kv")))
 	require.NoError(t, increment(ctx, hosts[1].DB("kv")))
 	removeSecond(t, hosts)
-	require.Eventually(t, func() bool { return len(hosts[1].Node().Peers()) == 0 }, 15*time.Second, time.Millisecond)
+	// A poll of Peers could miss the drop, because n1 becomes a peer again if it calls a moment later.
+	require.Eventually(t, drops.seen.Load, 15*time.Second, time.Millisecond)
 	require.NoError(t, increment(ctx, hosts[1].DB(tenant)))
 }
 
