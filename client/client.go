@@ -23,6 +23,9 @@ import (
 // remoteDB lets Client embed a txscope.Remote without exporting a field.
 type remoteDB = txscope.Remote
 
+// lifetime lets connections embed a txscope.Lifetime without exporting a field.
+type lifetime = txscope.Lifetime
+
 // Client is a connection to a cluster. It is safe for concurrent use.
 type Client struct {
 	//lint:ignore U1000 txscope finds the mark by its method.
@@ -37,6 +40,7 @@ type Client struct {
 
 // connections is the part of a Client that all stores share.
 type connections struct {
+	*lifetime
 	// ctx is canceled when the client is closed.
 	ctx   context.Context
 	stop  context.CancelFunc
@@ -96,6 +100,7 @@ func Open(opts Options) (*Client, error) {
 	c.connections = &connections{opened: clock.System().Now(), extendRetries: opts.RetryTimeout == 0}
 	c.streamTimeout = max(streamTimeoutAttempts*c.opts.AttemptTimeout, minStreamTimeout)
 	c.ctx, c.stop = context.WithCancel(context.Background())
+	c.lifetime = txscope.NewLifetime(c.ctx, func() error { return ErrClosed })
 	for _, address := range opts.Endpoints {
 		c.addEndpoint(address)
 	}

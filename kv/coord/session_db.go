@@ -155,10 +155,12 @@ func (s *Session) begin(ctx context.Context) (session.Write, error) {
 		if !errors.Is(err, model.ErrSessionEnded) {
 			return w, err
 		}
-		ended = s.Err()
 	}
-	return session.Write{}, fmt.Errorf("%w: %w", model.ErrSessionEnded, ended)
+	return session.Write{}, s.endedError()
 }
+
+// endedError is the error of a write that finds the session ended.
+func (s *Session) endedError() error { return fmt.Errorf("%w: %w", model.ErrSessionEnded, s.Err()) }
 
 // ReportJobs passes a report on to the session's store, if that is a model.DB.
 func (s *Session) ReportJobs(ctx context.Context, report model.JobReport) error {

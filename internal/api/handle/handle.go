@@ -22,6 +22,7 @@ const maxNameBytes = 255
 // then fail, and a new one must find the store that has the name now.
 type Handle struct {
 	txscope.Routed
+	*txscope.Lifetime
 	registry *Registry
 	name     string
 	onDrop   func()

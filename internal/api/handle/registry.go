@@ -8,6 +8,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/api/once"
 	"github.com/ledgerkv/ledgerkv/internal/api/paging"
+	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -23,9 +24,10 @@ type Registry struct {
 	remotes Remotes
 	host    Host // nil for a client
 	// alive ends with Close.
-	alive   context.Context
-	stop    context.CancelFunc
-	sweeper sync.WaitGroup
+	alive    context.Context
+	lifetime *txscope.Lifetime
+	stop     context.CancelFunc
+	sweeper  sync.WaitGroup
 	// remoteWrites has the writes that wait for another node. It grows under mu, and only until alive ends.
 	remoteWrites sync.WaitGroup
 
@@ -40,12 +42,13 @@ type Registry struct {
 func NewRegistry(remotes Remotes, host Host) *Registry {
 	reg := &Registry{remotes: remotes, host: host, sweepAt: firstSweep}
 	reg.alive, reg.stop = context.WithCancel(context.Background())
+	reg.lifetime = txscope.NewLifetime(reg.alive, func() error { return once.ErrClosed })
 	return reg
 }
 
 // Handle returns a new handle. onDrop, if not nil, is called before a call reports that there is no such store.
 func (reg *Registry) Handle(name string, onDrop func()) *Handle {
-	return &Handle{registry: reg, name: name, onDrop: onDrop}
+	return &Handle{Lifetime: reg.lifetime, registry: reg, name: name, onDrop: onDrop}
 }
 
 func (reg *Registry) find(name string) *route {

@@ -86,18 +86,6 @@ func IsUnwrapped(db any) bool {
 // A wrapper might keep it.
 func RetainsNoRequest(db model.DB) bool { return IsEmbedded(db) && IsUnwrapped(db) }
 
-// WhileOpen calls do through the WhileOpen method of the store that db is or wraps. A client has none: its requests
-// fail once it is closed.
-func WhileOpen(ctx context.Context, db model.DB, do func(context.Context) error) error {
-	type hosted interface {
-		WhileOpen(context.Context, func(context.Context) error) error
-	}
-	if store, ok := unwrap(db).(hosted); ok {
-		return store.WhileOpen(ctx, do)
-	}
-	return do(ctx)
-}
-
 // unwrap returns the pointer that db is or wraps, or nil.
 func unwrap(db model.DB) any {
 	pointer := pointerIn(reflect.ValueOf(db))
