@@ -263,7 +263,7 @@ func (b *builder) listHandled(from source, batch [][]byte) ([][]byte, error) {
 // indexOrMark adds a row that has no entries and no mark to the index.
 func (b *builder) indexOrMark(tx *txn.Tx, r indexRecord, at progress, rowKey []byte) error {
 	change := entryChange{index: b.index.name, record: r, keys: b.table.indexKeys(b.index.name, r), rowKey: rowKey}
-	err := b.indexRow(tx, r, change)
+	err := b.indexRow(tx, change)
 	if err == nil || tx.Err() != nil || !b.keepsPending {
 		return err
 	}
@@ -282,7 +282,7 @@ func (b *builder) indexOrMark(tx *txn.Tx, r indexRecord, at progress, rowKey []b
 
 // indexRow completes a change with the values of its stored row, and applies it.
 // If it fails, it has written nothing.
-func (b *builder) indexRow(tx *txn.Tx, r indexRecord, change entryChange) error {
+func (b *builder) indexRow(tx *txn.Tx, change entryChange) error {
 	t := b.table
 	item, found, err := inTx{tx}.get(join(t.rows, change.rowKey))
 	if !found {
@@ -300,10 +300,23 @@ func (b *builder) indexRow(tx *txn.Tx, r indexRecord, change entryChange) error 
 		err = t.checkDeletableWith(tx, item.Key, change)
 	}
 	if err == nil {
-		err = t.checkStored(inTx{tx}, b.index, change.keys, item, change.new)
+		err = b.checkUnique(tx, item, change.new)
 	}
 	if err == nil {
 		err = t.apply(tx, change, item.Lease)
 	}
 	return err
+}
+
+// checkUnique is checkStored with the record as the transaction has it now. An earlier row of the batch may have got
+// a second entry, and the record from the start of the batch would say that the index has none.
+func (b *builder) checkUnique(tx *txn.Tx, row model.Item, values []string) error {
+	if !b.index.Unique {
+		return nil
+	}
+	_, r, err := b.readRecord(tx)
+	if err != nil {
+		return err
+	}
+	return b.table.checkStored(inTx{tx}, b.index, b.table.indexKeys(b.index.name, r), row, values)
 }

@@ -61,6 +61,33 @@ func TestARowIsHiddenAfterDowntimeButNotDeletedByTheClock(t *testing.T) {
 	})
 }
 
+func TestABuildFindsADuplicateOfAnExpiredRowsValue(t *testing.T) {
+	for name, pending := range map[string]bool{"first build": false, "pending rows": true} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				ctx := t.Context()
+				cluster := kvtest.New(t, 1)
+				users, outdated := newUsers(), newUsers()
+				byEmail := table.UniqueIndex(users, "email", email)
+				same := user{Email: "same"}
+				require.NoError(t,
+					outdated.On(cluster.Store(0)).PutWith(ctx, "ann", same, table.PutOptions{TTL: time.Minute}))
+				if pending {
+					require.NoError(t, byEmail.Build(ctx, cluster.Store(0)))
+				}
+				cluster.Stop(0)
+				time.Sleep(time.Minute)
+				cluster.Restart(0)
+				store := cluster.Store(cluster.Leader())
+
+				require.NoError(t, outdated.On(store).Put(ctx, "bob", same))
+				require.NoError(t, outdated.On(store).Put(ctx, "cy", same))
+				requireDuplicate(t, byEmail.Build(ctx, store), "cy", "bob")
+			})
+		})
+	}
+}
+
 func TestBusyWritersShareLeases(t *testing.T) {
 	onStore(t, func(t *testing.T, ctx context.Context, store *kv.Store) {
 		users := newUsers()

@@ -160,7 +160,7 @@ func (b *builder) catchUp(ctx context.Context) (indexed int, err error) {
 			limit.add(len(row.Value))
 			change, err := b.table.planEntries(tx, b.index.name, r, rowKey, nil)
 			if err == nil {
-				err = b.indexRow(tx, r, change)
+				err = b.indexRow(tx, change)
 			}
 			if err != nil {
 				problem = cmp.Or(problem, afterBatches(err))
