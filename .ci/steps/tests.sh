@@ -141,7 +141,7 @@ step_upgrade() {
 	need_history || return 0
 	local orders=$PWD/cmd/ledgerkv/testdata/orders
 	local tests='TestAClusterIsClosed|TestAnOpenCluster|TestRollingUpgrade|TestRollback$'
-	tests+='|TestOldFormatsUpgradeAndRollBack|TestProgramsShareATable|TestCommandsMatchTheRelease'
+	tests+='|TestOldFormats|TestProgramsShareATable|TestCommandsMatchTheRelease'
 	go build -ldflags=-s -o "$tmp/orders" "$orders"/*.go
 	build_released "$last_release" orders "$orders"/*.go
 	build_released "$last_release" ledgerkv ./cmd/ledgerkv

@@ -3,7 +3,10 @@
 package main
 
 import (
+	"context"
 	"encoding/json"
+	"errors"
+	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -11,11 +14,13 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
+	"github.com/ledgerkv/ledgerkv/kv"
 )
 
 // TestOldFormatsUpgradeAndRollBack runs the release on data in a low entry format. Under load, it replaces one node at
@@ -60,6 +65,34 @@ func TestOldFormatsUpgradeAndRollBack(t *testing.T) {
 			require.Equal(t, logFormat, c.format("log"), "a plain log keeps its format")
 		})
 	}
+}
+
+// TestOldFormatsNameTheMemberThatIsDown upgrades one node while the release leads and the third node is down. That leader
+// can't raise the format, so the upgraded node refuses what needs a higher one, without waiting for the third node.
+func TestOldFormatsNameTheMemberThatIsDown(t *testing.T) {
+	t.Parallel()
+	require.NotEmpty(t, *released, "run this test with .ci/check upgrade")
+	c := startOldFormatCluster(t, "900c330-btree")
+	c.admin.good("transfer", "--to", "n3")
+	c.stopNode(1)
+	c.admin.good("put", "missed", "by n1") // so that only n3 can win an election
+	c.stopNode(2)
+	c.startNode(1, os.Args[0])
+	c.awaitReady(1)
+
+	upgraded := c.clientOf(1)
+	eventually(t, "a lease is refused sooner than a wait for n2 would end", func() bool {
+		began := time.Now()
+		_, err := upgraded.Grant(patient(t), time.Minute)
+		named := errors.Is(err, kv.ErrUnsupported) && strings.Contains(err.Error(), "n2, which is not connected")
+		return named && time.Since(began) < 4*time.Second // That wait takes 5 s.
+	})
+
+	c.startNode(2, *released)
+	eventually(t, "a lease is granted", func() bool {
+		_, err := upgraded.Grant(patient(t), time.Minute)
+		return err == nil
+	})
 }
 
 // oldFormatCluster is a releasedCluster whose nodes change their program.
@@ -113,10 +146,29 @@ func (c *oldFormatCluster) awaitReady(node int) {
 	})
 }
 
-// replace restarts a node with another program.
-func (c *oldFormatCluster) replace(node int, program string) {
+// clientOf returns a client that reaches only one node, which therefore forwards its writes.
+func (c *oldFormatCluster) clientOf(node int) *client.Client {
+	only := c.address(node, 1)
+	dial := func(ctx context.Context, address string) (net.Conn, error) {
+		if address != only {
+			return nil, syscall.ECONNREFUSED
+		}
+		return new(net.Dialer).DialContext(ctx, "tcp", address)
+	}
+	opened, err := client.Open(client.Options{Endpoints: []string{only}, Dial: dial})
+	require.NoError(c.t, err)
+	c.t.Cleanup(func() { opened.Close() })
+	return opened
+}
+
+func (c *oldFormatCluster) stopNode(node int) {
 	c.nodes[node].signal(c.t, syscall.SIGTERM)
 	require.Zero(c.t, c.nodes[node].end(c.t))
+}
+
+// replace restarts a node with another program.
+func (c *oldFormatCluster) replace(node int, program string) {
+	c.stopNode(node)
 	c.startNode(node, program)
 	c.awaitReady(node)
 }
