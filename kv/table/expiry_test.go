@@ -88,6 +88,36 @@ func TestABuildFindsADuplicateOfAnExpiredRowsValue(t *testing.T) {
 	}
 }
 
+func TestAPutFindsTheValueThatItsCallbackTookFromAnExpiredRow(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx := t.Context()
+		cluster := kvtest.New(t, 1)
+		users := newUsers()
+		var inner func()
+		byEmail := table.UniqueIndex(users, "email", func(u user) string {
+			if u.City == "outer" && inner != nil {
+				inner()
+			}
+			return u.Email
+		})
+		same := user{Email: "same"}
+		require.NoError(t, users.On(cluster.Store(0)).PutWith(ctx, "ann", same, table.PutOptions{TTL: time.Minute}))
+		cluster.Stop(0)
+		time.Sleep(time.Minute)
+		cluster.Restart(0)
+		store := cluster.Store(cluster.Leader())
+
+		var refusal error
+		require.NoError(t, kv.Update(ctx, store, func(tx *kv.Tx) error {
+			inner = func() { users.Put(tx, "bob", same) }
+			refusal = users.Create(tx, "cy", user{Email: "same", City: "outer"})
+			return nil
+		}))
+		requireDuplicate(t, refusal, "cy", "bob")
+		require.NoError(t, byEmail.Verify(ctx, store))
+	})
+}
+
 func TestBusyWritersShareLeases(t *testing.T) {
 	onStore(t, func(t *testing.T, ctx context.Context, store *kv.Store) {
 		users := newUsers()

@@ -88,7 +88,7 @@ func (t *core) putEncoded(tx *txn.Tx, storeKey, data []byte, opts putOptions) er
 func (t *core) putAdmitted(tx *txn.Tx, c catalog, storeKey, data []byte, opts putOptions) error {
 	changes, err := t.planIndexes(tx, c, storeKey, data, t.enforceUnique)
 	if err == nil {
-		err = t.replan(tx, storeKey, changes, opts.create)
+		err = t.replan(tx, c, storeKey, changes, opts.create)
 	}
 	if err != nil {
 		return err
@@ -100,7 +100,7 @@ func (t *core) putAdmitted(tx *txn.Tx, c catalog, storeKey, data []byte, opts pu
 	lease, err := t.leaseFor(tx, t.latestCatalog(tx, c), storeKey, opts.PutOptions, changes)
 	if err == nil {
 		// A grant passes through wrappers too. The old lease is released by now, so a refusal fails the transaction.
-		err = inTx{tx}.fail(t.replan(tx, storeKey, changes, opts.create))
+		err = inTx{tx}.fail(t.replan(tx, c, storeKey, changes, opts.create))
 	}
 	if err != nil {
 		return err
@@ -113,16 +113,17 @@ func (t *core) putAdmitted(tx *txn.Tx, c catalog, storeKey, data []byte, opts pu
 
 // replan repeats the checks of a write if its callbacks may have written the row or taken a unique value.
 // It keeps the index values, since computing them would make the callbacks write again.
-func (t *core) replan(tx *txn.Tx, storeKey []byte, changes []entryChange, create bool) (err error) {
+func (t *core) replan(tx *txn.Tx, c catalog, storeKey []byte, changes []entryChange, create bool) (err error) {
 	if !tx.Internal().Reentered.Load() {
 		return nil
 	}
 	if create && tx.Internal().Buffer.Wrote(storeKey) { // An expired row may have lost its deadline to this put.
 		err = t.checkAbsent(tx, storeKey)
 	}
+	c = t.latestCatalog(tx, c) // A callback may have set Shared. The old record would hide its second entry.
 	for i := 0; i < len(changes) && err == nil; i++ {
 		old := changes[i]
-		changes[i], err = t.planEntries(tx, old.index, old.record, old.rowKey, old.new)
+		changes[i], err = t.planEntries(tx, old.index, c.Indexes[old.index], old.rowKey, old.new)
 		changes[i].pending = old.pending
 		if x := findIndex(t.declaredIndexes(), old.index); err == nil && x != nil && x.Unique && len(old.new) > 0 {
 			_, err = t.checkEntries(tx, x, &changes[i])
@@ -327,7 +328,7 @@ func (t *core) deleteRow(tx *txn.Tx, c catalog, storeKey []byte) error {
 		}
 		changes = append(changes, change)
 	}
-	if err := t.replan(tx, storeKey, changes, false); err != nil {
+	if err := t.replan(tx, c, storeKey, changes, false); err != nil {
 		return err
 	}
 	for _, change := range changes { // They may share a reference, so all are planned first.
