@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/grpc-ecosystem/grpc-gateway/v2 v2.29.0
-	github.com/ledgerkv/ledgerkv v0.0.0-20270105221255-ca45ff8f751d
+	github.com/ledgerkv/ledgerkv v0.0.0-20270106060440-f5a213067f7e
 	github.com/stretchr/testify v1.12.1
 	go.etcd.io/bbolt v1.5.0
 	go.etcd.io/etcd/api/v3 v3.7.4
