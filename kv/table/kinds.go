@@ -1,6 +1,7 @@
 package table
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -32,16 +33,7 @@ func (t *core) needsAdmission(c catalog) bool {
 
 // admitKinds records this program's kinds, and its version as the last one, or fails if it can't read the stored rows.
 func (t *core) admitKinds(tx *txn.Tx, c catalog) (catalog, error) {
-	var changed, unrecorded []rowcodec.FieldKind
-	for _, f := range t.kinds() {
-		switch recorded := c.Fields[f.Stored]; {
-		case slices.Contains(recorded, f.Kind):
-		case len(recorded) == 0, slices.Contains(recorded, unknownKind):
-			unrecorded = append(unrecorded, f)
-		default:
-			changed = append(changed, f)
-		}
-	}
+	changed, unrecorded := t.unlistedKinds(c)
 	if len(changed)+len(unrecorded) == 0 {
 		c, differs := c.WithVersion(t.version().Version)
 		if differs {
@@ -67,6 +59,20 @@ func (t *core) admitKinds(tx *txn.Tx, c catalog) (catalog, error) {
 	return c, nil
 }
 
+// unlistedKinds returns this program's kinds that the catalog lacks, by whether it knows the field's earlier kind.
+func (t *core) unlistedKinds(c catalog) (changed, unrecorded []rowcodec.FieldKind) {
+	for _, f := range t.kinds() {
+		switch recorded := c.Fields[f.Stored]; {
+		case slices.Contains(recorded, f.Kind):
+		case len(recorded) == 0, slices.Contains(recorded, unknownKind):
+			unrecorded = append(unrecorded, f)
+		default:
+			changed = append(changed, f)
+		}
+	}
+	return changed, unrecorded
+}
+
 // withKinds returns a copy of fields that has these kinds too.
 func withKinds(fields map[string][]string, kinds []rowcodec.FieldKind) map[string][]string {
 	all := map[string][]string{}
@@ -89,10 +95,34 @@ func (t *core) checkChanged(from source, c catalog, fields []rowcodec.FieldKind)
 			return err
 		}
 		_, _, cause := t.decodeValue(item.Key, item.Value)
-		for _, f := range fields {
-			if f.Contains(cause) {
-				return t.kindMismatch(f, "a "+strings.Join(c.Fields[f.Stored], " or "), cause)
-			}
+		if err := t.checkCause(c, fields, cause); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// checkOmitted is checkChanged for the unreadable rows that a query omits. A program that only reads is never
+// admitted, and would otherwise be told that such a row does not exist.
+func (t *core) checkOmitted(from source, rows []decoded) error {
+	if len(rows) == 0 {
+		return nil
+	}
+	c, err := t.readAnyCatalog(from)
+	changed, _ := t.unlistedKinds(c)
+	for i := 0; i < len(rows) && err == nil; i++ {
+		if bad, ok := errors.AsType[*DecodeError](rows[i].err); ok {
+			err = t.checkCause(c, changed, bad.Err)
+		}
+	}
+	return err
+}
+
+// checkCause fails if one of the changed fields has caused a row's error, which may be nil.
+func (t *core) checkCause(c catalog, changed []rowcodec.FieldKind, cause error) error {
+	for _, f := range changed {
+		if f.Contains(cause) {
+			return t.kindMismatch(f, "a "+strings.Join(c.Fields[f.Stored], " or "), cause)
 		}
 	}
 	return nil

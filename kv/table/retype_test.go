@@ -60,6 +60,22 @@ func TestAVersionThatCannotReadTheRowsIsRefused(t *testing.T) {
 	})
 }
 
+func TestAVersionThatCannotReadAPendingRowDoesNotMissIt(t *testing.T) {
+	onEachCodec(t, func(t *testing.T, ctx context.Context, store *kv.Store, codec table.Codec) {
+		old, _ := parcels[string](codec, 1)
+		require.NoError(t, table.Prepare(ctx, store, old))
+		withoutIndex := table.NewWith[int, parcel[string]]("parcels", table.Options{Codec: codec})
+		require.NoError(t, withoutIndex.On(store).Put(ctx, 1, parcel[string]{City: "Bern", Zip: "CH-3000"}))
+
+		_, byCity := parcels[int](codec, 1)
+		_, err := byCity.Where("Bern").First(ctx, store)
+		require.ErrorIs(t, err, table.ErrEncodingMismatch)
+		require.ErrorContains(t, err, "field Zip is a number here and a string in the store")
+		_, err = byCity.Where("Bern").Count(ctx, store)
+		require.ErrorIs(t, err, table.ErrEncodingMismatch)
+	})
+}
+
 func TestATableWithoutRecordedKindsIsJudgedByItsFirstRows(t *testing.T) {
 	onStore(t, func(t *testing.T, ctx context.Context, store *kv.Store) {
 		old, _ := parcels[int](nil, 1)
