@@ -169,6 +169,7 @@ func (m *modelRun) tryRefused(v parcelVersion, refusal error) {
 		calls[m.random.IntN(len(calls))](p, 1+m.random.IntN(modelKeys-1))
 	}
 	m.prepare(p)
+	time.Sleep(time.Second) // Its work in the background ends, before another version can mark row 0.
 }
 
 func (m *modelRun) call(p *modelProgram) {
