@@ -69,7 +69,10 @@ func TestNodesThatStartOneAfterAnotherNeedOnlyTheirShare(t *testing.T) {
 		c.capacity = smallDisk
 		c.wipeAll()
 		c.startAndAwait(0, 1, 2)
-		require.True(t, slices.ContainsFunc(c.Host(0).Problems(), func(p kv.Problem) bool { return p.Code == "archive" }))
+		// For 10 s after a join, a node leaves the stores beyond its share undecided. It decides once a second.
+		require.Eventually(t, func() bool {
+			return slices.ContainsFunc(c.Host(0).Problems(), func(p kv.Problem) bool { return p.Code == "archive" })
+		}, 11*time.Second, 10*time.Millisecond)
 		_, err := c.Host(1).CreateGroup(c.ctx, kv.NewGroup{Name: tenant(tenants - 1), Replicas: 3})
 		require.ErrorIs(t, err, kv.ErrGroupExists)
 		for i := 3; i < 6; i++ {
