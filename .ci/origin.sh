@@ -2,9 +2,6 @@
 
 library=github.com/ledgerkv/ledgerkv
 
-# The newer of the two supported Go releases. go.mod has the older one.
-newest_go=go1.27.5
-
 # nested_modules prints the directories of the workspace's modules, except the library. Call it in the root.
 nested_modules() { sed -n '/^use (/,/^)/s|^[[:space:]]*\./||p' go.work; }
 

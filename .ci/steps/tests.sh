@@ -2,7 +2,7 @@
 
 need_c_compiler() { need 'gcc libc6-dev' command -v "$(go env CC | cut -d' ' -f1)"; }
 
-need_java() { need default-jdk-headless command -v javac && need maven command -v mvn; }
+need_java() { need openjdk-25-jdk-headless javac --release 25 -version && need maven command -v mvn; }
 
 need_python() {
 	[ "$(uname -sm)" = "Linux x86_64" ] || missing "Linux on x86-64, for RocketMQ's Python client" || return
@@ -36,18 +36,6 @@ step_test() {
 		go_test work
 	else
 		.ci/test
-	fi
-}
-
-# Rows depend most on the standard library, so the short form tests them.
-step_newest-go() {
-	say "the tests pass with $newest_go"
-	export GOTOOLCHAIN=$newest_go
-	if [ -n "$long" ]; then
-		.ci/test -count=1
-		step_values
-	else
-		go_test ./internal/table/... ./kv/table
 	fi
 }
 

@@ -15,7 +15,7 @@ jobs:
       matrix:
         run:
           - fmt tidy workflows monitoring vet staticcheck cross modules
-          - quick test newest-go race library examples baseline long mutants-short
+          - quick test race library examples baseline long mutants-short
           - upgrade rollout clients page etcd interop values package installation memory drill deploy replacement kubernetes
           - mutants
           - simulator

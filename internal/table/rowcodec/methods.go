@@ -10,7 +10,7 @@ import (
 	"github.com/vmihailenco/msgpack/v5"
 )
 
-// jsontextPath is a package that can't be imported, because Go 1.26 lacks it.
+// jsontextPath is a package that can't be imported, because GOEXPERIMENT=nojsonv2 removes it.
 const jsontextPath = "encoding/json/jsontext"
 
 // method is a marshaling or unmarshaling method.
