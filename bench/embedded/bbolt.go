@@ -14,7 +14,7 @@ import (
 )
 
 var boltPeer = peer{
-	name: "bbolt", version: "v1.5.0", flushes: "the file of one machine, fdatasync twice a transaction",
+	name: "bbolt", version: "v1.5.1", flushes: "the file of one machine, fdatasync twice a transaction",
 	settings: []string{
 		"inserts use Batch, which commits after 64 calls or 1 ms " +
 			"(default 1,000 or 10 ms, which 64 callers would wait for)",

@@ -1,10 +1,10 @@
 module github.com/ledgerkv/ledgerkv/interop/browser
 
-go 1.26.8
+go 1.27.0
 
 require (
-	github.com/chromedp/cdproto v0.161.4
-	github.com/chromedp/chromedp v0.24.8
+	github.com/chromedp/cdproto v0.162.8
+	github.com/chromedp/chromedp v0.25.0
 	github.com/ledgerkv/ledgerkv v0.0.0
 	github.com/stretchr/testify v1.12.1
 )
@@ -14,8 +14,8 @@ require (
 	github.com/google/btree v1.1.3 // indirect
 	github.com/vmihailenco/msgpack/v5 v5.4.1 // indirect
 	github.com/vmihailenco/tagparser/v2 v2.0.0 // indirect
-	go.yaml.in/yaml/v3 v3.0.5 // indirect
-	golang.org/x/text v0.23.0 // indirect
+	go.yaml.in/yaml/v3 v3.0.6 // indirect
+	golang.org/x/text v0.45.0 // indirect
 )
 
 replace github.com/ledgerkv/ledgerkv => ../..

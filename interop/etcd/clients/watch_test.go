@@ -207,7 +207,7 @@ func TestAdministration(t *testing.T) {
 		require.Equal(t, []string{"http://" + c.Endpoints()[0]}, members.Members[0].ClientURLs)
 		status, err := c.Status(ctx, c.Endpoints()[0])
 		require.NoError(t, err)
-		require.Equal(t, "3.7.4", status.Version)
+		require.Equal(t, "3.7.5", status.Version)
 		require.Equal(t, members.Members[0].ID, status.Leader)
 		require.Positive(t, status.DbSize)
 		alarms, err := c.AlarmList(ctx)

@@ -1,6 +1,6 @@
 module github.com/ledgerkv/ledgerkv/interop/etcd/raft
 
-go 1.26.8
+go 1.27.0
 
 require (
 	github.com/ledgerkv/ledgerkv v0.0.0
@@ -9,7 +9,7 @@ require (
 )
 
 require (
-	go.yaml.in/yaml/v3 v3.0.5 // indirect
+	go.yaml.in/yaml/v3 v3.0.6 // indirect
 	google.golang.org/protobuf v1.36.12 // indirect
 )
 

@@ -25,7 +25,7 @@ var shapes = []load.Shape{
 func (System) Info() load.Info {
 	return load.Info{
 		Name:    name,
-		Version: "v3.7.3",
+		Version: "v3.7.5",
 		Flushes: "the log of a quorum, fdatasync",
 		Durable: true,
 		Settings: []string{

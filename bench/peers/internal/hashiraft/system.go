@@ -50,7 +50,7 @@ func (s System) Info() load.Info {
 		check = "a round also waits for the answer to a request that left after it began, which the library alone does not"
 	}
 	if s.Bolt {
-		state = "state machine: bbolt v1.5.0, one transaction per batch of entries, not flushed and rebuilt from " +
+		state = "state machine: bbolt v1.5.1, one transaction per batch of entries, not flushed and rebuilt from " +
 			"the snapshot and the log at a start; gets copy the value"
 		kinds, weaker = []load.Kind{load.Put, load.Get, load.GetLocal, load.Txn}, nil
 	}

@@ -49,7 +49,7 @@ func (s System) Info() load.Info {
 	info := load.Info{
 		Name:    s.name(),
 		Family:  "nats",
-		Version: "server v2.15.2, client v1.55.0",
+		Version: "server v2.15.4, client v1.56.0",
 		Flushes: "the Raft log of a quorum, fsync",
 		Durable: true,
 		Settings: []string{

@@ -21,7 +21,7 @@ type Bolt struct{}
 func (Bolt) Info() load.Info {
 	return load.Info{
 		Name:    "bbolt",
-		Version: "v1.5.0",
+		Version: "v1.5.1",
 		Flushes: "the file of one machine, fdatasync twice a transaction",
 		Durable: true,
 		Settings: []string{
