@@ -5,7 +5,7 @@ go 1.27.0
 require (
 	filippo.io/age v1.4.0
 	github.com/kballard/go-shellquote v0.0.0-20180428030007-95032a82bc51
-	github.com/ledgerkv/ledgerkv v0.0.0-20270105191603-eec5d75d767f
+	github.com/ledgerkv/ledgerkv v0.0.0-20270108101345-1d0ca5ea8f68
 	github.com/minio/minio-go/v7 v7.4.1
 	github.com/stretchr/testify v1.12.1
 	gopkg.in/ini.v1 v1.68.0
