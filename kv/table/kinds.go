@@ -1,7 +1,6 @@
 package table
 
 import (
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -109,13 +108,20 @@ func (t *core) checkOmitted(from source, rows []decoded) error {
 		return nil
 	}
 	c, err := t.readAnyCatalog(from)
+	if err != nil {
+		return err
+	}
 	changed, _ := t.unlistedKinds(c)
-	for i := 0; i < len(rows) && err == nil; i++ {
-		if bad, ok := errors.AsType[*DecodeError](rows[i].err); ok {
-			err = t.checkCause(c, changed, bad.Err)
+	for _, row := range rows {
+		bad, ok := row.err.(*DecodeError)
+		if !ok || bad.Key == nil { // The cause is not the row's value.
+			continue
+		}
+		if err := t.checkCause(c, changed, bad.Err); err != nil {
+			return err
 		}
 	}
-	return err
+	return nil
 }
 
 // checkCause fails if one of the changed fields has caused a row's error, which may be nil.

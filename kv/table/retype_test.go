@@ -76,6 +76,26 @@ func TestAVersionThatCannotReadAPendingRowDoesNotMissIt(t *testing.T) {
 	})
 }
 
+func TestAHarmlessChangeOfKindIsNotBlamedForAPendingRow(t *testing.T) {
+	type row[N, T any] struct {
+		Number N
+		Unset  *T
+	}
+	onStore(t, func(t *testing.T, ctx context.Context, store *kv.Store) {
+		old := table.New[int, row[float64, int]]("rows")
+		table.Index(old, "all", func(row[float64, int]) string { return "all" })
+		require.NoError(t, old.On(store).Put(ctx, 1, row[float64, int]{Number: 1}))
+		withoutIndex := table.New[int, row[float64, int]]("rows")
+		require.NoError(t, withoutIndex.On(store).Put(ctx, 2, row[float64, int]{Number: 2.5}))
+
+		reader := table.New[int, row[int, string]]("rows")
+		all := table.Index(reader, "all", func(row[int, string]) string { return "all" })
+		count, err := all.Where("all").Count(ctx, store)
+		require.NoError(t, err)
+		require.Equal(t, 1, count)
+	})
+}
+
 func TestATableWithoutRecordedKindsIsJudgedByItsFirstRows(t *testing.T) {
 	onStore(t, func(t *testing.T, ctx context.Context, store *kv.Store) {
 		old, _ := parcels[int](nil, 1)
