@@ -13,9 +13,6 @@ updates:
     ignore:
       # `make pins` updates these.
       - dependency-name: github.com/ledgerkv/ledgerkv*
-      # Later versions would force a newer protobuf on the programs that import the library.
-      - dependency-name: github.com/prometheus/*
-        update-types: ["version-update:semver-minor"]
 
   - package-ecosystem: github-actions
     directories: [/, /.github/actions/setup]

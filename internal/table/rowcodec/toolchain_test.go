@@ -17,7 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// A rollout mixes programs that are built with different Go releases, so these tests must pass with each of them.
+// A rollout mixes programs that are built with different Go releases, so each must read what the others wrote.
 
 //lint:file-ignore SA5008 These tests need tags that Go releases treat differently.
 
