@@ -9,7 +9,6 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/base/disk"
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
-	"github.com/ledgerkv/ledgerkv/raft"
 )
 
 // A trim that was committed and not carried out before the process ended is carried out after the
@@ -21,15 +20,14 @@ func TestATrimIsCarriedOutAfterARestart(t *testing.T) {
 	group := c.start("n1").Group("log")
 	remove := c.disks["n1"].Inject(disk.Fault{Ops: []disk.OpKind{disk.OpWrite}, Path: "base-*", Err: fs.ErrNoSpace})
 	body := strings.Repeat("x", 4000)
-	for committed := raft.Index(0); committed == 0 || committed > group.Committed(); {
+	for range 100 { // They end early in a segment, so later small entries call for no further trim.
 		c.propose("log", body)
-		if trims := group.Ledger().Trims(); len(trims) > 0 {
-			// A trim keeps the segment before its limit, so an early one may remove nothing.
-			if last := trims[len(trims)-1]; last.KeepFrom > group.Ledger().IndexAt(1<<16) && committed == 0 {
-				committed = last.At
-			}
-		}
 	}
+	keepFrom := group.Ledger().IndexAt((group.Ledger().End() - 1<<16) &^ (1<<16 - 1))
+	require.Eventually(t, func() bool {
+		trims := group.Ledger().Trims()
+		return len(trims) > 0 && trims[len(trims)-1].KeepFrom == keepFrom && trims[len(trims)-1].At <= group.Committed()
+	}, time.Minute, 5*time.Millisecond)
 	require.Zero(t, group.Ledger().Base().ID.Index)
 	c.stop("n1")
 	remove()
