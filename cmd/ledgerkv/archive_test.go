@@ -38,7 +38,7 @@ func decode[T any](t *testing.T, text string) (value T) {
 
 // newKey returns an age public key and the file with its private key.
 func newKey(t *testing.T) (recipient, identityFile string) {
-	identity, err := age.GenerateX25519Identity()
+	identity, err := age.GenerateHybridIdentity()
 	require.NoError(t, err)
 	identityFile = filepath.Join(t.TempDir(), "key.txt")
 	require.NoError(t, os.WriteFile(identityFile, []byte(identity.String()+"\n"), 0o600))

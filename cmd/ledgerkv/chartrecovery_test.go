@@ -118,7 +118,7 @@ func (r *release) exec(pod int) session {
 
 // encryptedBackups creates the Secret with a private key, and returns the values and the public key.
 func (r *release) encryptedBackups() (values, recipient string) {
-	identity, err := age.GenerateX25519Identity()
+	identity, err := age.GenerateHybridIdentity()
 	require.NoError(r.t, err)
 	require.NoError(r.t, os.MkdirAll(r.volume("/identity", 0), 0o700))
 	file := filepath.Join(r.volume("/identity", 0), "key.txt")

@@ -28,7 +28,7 @@ func init() {
 
 	check(watermill.NewPublisher(store).Publish("orders", message.NewMessage("17", nil)))
 
-	encrypt, _, err := remote.Encrypt(must(age.GenerateX25519Identity()).Recipient().String())
+	encrypt, _, err := remote.Encrypt(must(age.GenerateHybridIdentity()).Recipient().String())
 	check(err)
 	must(encrypt([]byte("orders")))
 

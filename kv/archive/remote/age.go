@@ -48,6 +48,7 @@ func encryptTo(recipients []string) (func([]byte) ([]byte, error), error) {
 		if isPrivateKey(recipient) {
 			return nil, fmt.Errorf("recipient %d is a private key, expected the public key: age-keygen -y prints it", i+1)
 		}
+		//lint:ignore SA1019 Its successor refuses X25519 keys, and so would stop the backups that use them.
 		parsed, err := age.ParseRecipients(strings.NewReader(recipient))
 		if err != nil || len(parsed) != 1 {
 			return nil, fmt.Errorf("recipient %d is not an age public key: expected age1..., as age-keygen prints it", i+1)

@@ -12,8 +12,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func newIdentity(t *testing.T) *age.X25519Identity {
-	identity, err := age.GenerateX25519Identity()
+func newIdentity(t *testing.T) *age.HybridIdentity {
+	identity, err := age.GenerateHybridIdentity()
 	require.NoError(t, err)
 	return identity
 }
@@ -27,6 +27,25 @@ func writeFile(t *testing.T, content string) string {
 // savedOnWindows returns ASCII text in UTF-16, with CR LF and trailing blanks.
 func savedOnWindows(text string) string {
 	return "\xff\xfe" + strings.Join(strings.Split(strings.ReplaceAll(text, "\n", " \r\n"), ""), "\x00") + "\x00"
+}
+
+func TestAnX25519KeyWorksButNotBesideAPostQuantumOne(t *testing.T) {
+	//lint:ignore SA1019 Archives have such keys.
+	classic, err := age.GenerateX25519Identity()
+	require.NoError(t, err)
+	encrypt, _, err := Encrypt(classic.Recipient().String())
+	require.NoError(t, err)
+	stored, err := encrypt([]byte("balance"))
+	require.NoError(t, err)
+	postQuantum := newIdentity(t)
+	decrypt, err := Decrypt(writeFile(t, postQuantum.String()+"\n"+classic.String()))
+	require.NoError(t, err)
+	plain, err := decrypt(stored)
+	require.NoError(t, err)
+	require.Equal(t, "balance", string(plain))
+
+	_, _, err = Encrypt(classic.Recipient().String(), postQuantum.Recipient().String())
+	require.ErrorContains(t, err, "can't mix post-quantum and classic")
 }
 
 func TestEveryRecipientDecrypts(t *testing.T) {
@@ -59,14 +78,11 @@ func TestEveryRecipientDecrypts(t *testing.T) {
 func TestWrongKeysAreRefusedAndNotQuoted(t *testing.T) {
 	identity := newIdentity(t)
 	private, public := identity.String(), identity.Recipient().String()
-	hybrid, err := age.GenerateHybridIdentity()
-	require.NoError(t, err)
 	for want, recipients := range map[string][]string{
 		"recipient 2 is a private key":         {public, private},
 		"recipient 1 is not an age public key": {public[:len(public)-1]},
 		"recipient 2 is not an age public key": {public, ""},
 		"expected at most 16 recipients":       slices.Repeat([]string{public}, 17),
-		"incompatible recipients":              {public, hybrid.Recipient().String()},
 	} {
 		_, _, err := Encrypt(recipients...)
 		require.ErrorContains(t, err, want)

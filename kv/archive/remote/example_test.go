@@ -19,7 +19,7 @@ func ExampleEncrypt() {
 		log.Fatal(err)
 	}
 	defer os.RemoveAll(dir)
-	identity, err := age.GenerateX25519Identity() // or run: age-keygen -o key.txt
+	identity, err := age.GenerateHybridIdentity() // or run: age-keygen -o key.txt
 	if err != nil {
 		log.Fatal(err)
 	}
