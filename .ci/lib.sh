@@ -3,7 +3,7 @@
 . .ci/origin.sh
 
 # The released commits, from 0.1 on. Every later commit has to open their data.
-releases=(900c330 c73c0b5 5f15072 4583a7c 7f3f550 81d5824 c569e0b 6eff4b1 0dd2fc3 e3f7470 b0cc290)
+releases=(900c330 c73c0b5 5f15072 4583a7c 7f3f550 81d5824 c569e0b 6eff4b1 0dd2fc3 e3f7470 b0cc290 e821115)
 last_release=${releases[${#releases[@]} - 1]}
 
 # The packages whose short tests run on other platforms. The other tests need Unix signals, or test
