@@ -18,7 +18,11 @@ import (
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/serve"
 )
 
-func main() { runAndExit(program()) }
+func main() {
+	p := program()
+	p.Invocation = output.ProgramName()
+	runAndExit(p)
+}
 
 // runAndExit runs the command line of this process.
 func runAndExit(p *cli.Program) {

@@ -72,7 +72,7 @@ func (p *Program) command(v *Verb, s *Streams) *cobra.Command {
 		return cmp.Or(p.checkMisplaced(v, args, cmd.ArgsLenAtDash()), v.checkArgs(flags, args, cmd.ArgsLenAtDash()))
 	}
 	cmd.RunE = func(_ *cobra.Command, args []string) error {
-		call := &Call{Streams: *s, Args: args, flags: cmd.Flags()}
+		call := &Call{Streams: *s, Verb: v.Name, Args: args, flags: cmd.Flags(), program: p}
 		if p.Check != nil {
 			if err := p.Check(v, flags, call); err != nil {
 				return err

@@ -55,12 +55,15 @@ type Verb struct {
 // Call is a verb being run.
 type Call struct {
 	Streams
+	// Verb is the name of the verb.
+	Verb string
 	// Args are the positional arguments.
 	Args []string
 	// Hangups receives SIGHUP if the verb handles that itself, and is nil otherwise. It keeps one signal until the
 	// verb is ready for it.
 	Hangups <-chan os.Signal
 	flags   *pflag.FlagSet
+	program *Program
 }
 
 // AnyGiven reports whether one of the flags was on the command line.
@@ -78,6 +81,8 @@ type Topic struct {
 // Program is a table of verbs.
 type Program struct {
 	Name string
+	// Invocation is how the user has started the program, quoted for a shell. Default: Name.
+	Invocation string
 	// Summary follows the name at the top of the man page.
 	Summary string
 	// About is the help's first paragraph, Epilogue its last.

@@ -33,6 +33,9 @@ func windowsProgram(path string) string { return windowsSpecial.ReplaceAllString
 // ShellQuoted quotes a path or a name for a shell. On Windows it uses double quotes, which both
 // PowerShell and cmd understand.
 func ShellQuoted(s string) string {
+	if s == "" {
+		return `""`
+	}
 	if filepath.Separator == '\\' {
 		if windowsSpecial.MatchString(s) {
 			return `"` + s + `"`
