@@ -203,7 +203,7 @@ func writeFlags(b *strings.Builder, rows []string) {
 }
 
 // TestConfigurationReferenceIsCurrent generates the page from the fields of config.Config and their
-// comments. Every key needs a comment, and every flag of config.Names a key.
+// comments. Every key needs a comment and an entry in goFields, and every flag of config.Names a key.
 func TestConfigurationReferenceIsCurrent(t *testing.T) {
 	t.Parallel()
 	file, err := parser.ParseFile(token.NewFileSet(), "internal/config/config.go", nil, parser.ParseComments)
@@ -232,7 +232,7 @@ type configReference struct {
 
 // writeTable writes the keys of one JSON object, followed by a section for each nested object.
 func (r *configReference) writeTable(object *ast.StructType, prefix string) {
-	r.page.WriteString("\n| key | flag | meaning | default |\n|---|---|---|---|\n")
+	r.page.WriteString("\n| key | flag | in Go | meaning | default |\n|---|---|---|---|---|\n")
 	var sections []func()
 	for _, field := range object.Fields.List {
 		key, _, _ := strings.Cut(reflect.StructTag(strings.Trim(field.Tag.Value, "`")).Get("json"), ",")
@@ -250,7 +250,8 @@ func (r *configReference) writeTable(object *ast.StructType, prefix string) {
 				r.writeTable(nested, key+suffix+".")
 			})
 		}
-		fmt.Fprintf(&r.page, "| %s | %s | %s. | %s |\n", shown, r.takeFlag(prefix+key), meaning, defaultValue)
+		fmt.Fprintf(&r.page, "| %s | %s | %s | %s. | %s |\n",
+			shown, r.takeFlag(prefix+key), r.goField(prefix+key), meaning, defaultValue)
 	}
 	for _, write := range sections {
 		write()
