@@ -112,6 +112,7 @@ func TestGroupsAreCreatedMovedAndDropped(t *testing.T) {
 	s.refused(cli.ExitMisuse, "found 0", "group", "create", "none", "--replicas", "0")
 	s.refused(cli.ExitMisuse, "letters", "group", "create", "../up")
 	s.refused(cli.ExitFailed, "--force", "group", "drop", "log")
+	s.refused(cli.ExitFailed, "can't be dropped", "group", "drop", "kv")
 	s.good("drain", "n3") // A group with one replica has no other leader to wait for.
 	s.good("undrain", "n3")
 	require.NotContains(t, s.good("transfer", "--to", "n1"), "orders")

@@ -210,7 +210,11 @@ store that holds the users cannot be dropped.` + needsAdmin,
 					return err
 				}
 				declared := func(g model.GroupInfo) bool { return g.Name == name && g.Declared }
-				if !*force && slices.ContainsFunc(cluster.Groups, declared) {
+				switch i := slices.IndexFunc(cluster.Groups, declared); {
+				case *force || i < 0:
+				case i == 0: // The nodes refuse this, so --force would not help.
+					return fmt.Errorf("%s can't be dropped, because it is the cluster's first group", output.OrDash(name))
+				default:
 					return fmt.Errorf("the nodes' settings declare %s, and dropping it deletes all its data: "+
 						"pass --force to confirm that", output.OrDash(name))
 				}
