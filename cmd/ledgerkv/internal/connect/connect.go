@@ -95,9 +95,8 @@ func (c *Flags) Define(flags *flag.FlagSet, group string) {
 	flags.StringVar(&c.TokenFile, "token-file", "",
 		"`file` containing a user's token (or set $"+UserTokenVariable+" to the token)")
 	flags.StringVar(&c.token, "token", "", "a user's `token`; visible in the process list, so prefer --token-file")
-	flags.DurationVar(&c.Timeout, "timeout", defaultTimeout, "how long to wait for the cluster, including retries; "+
-		`without this flag, a command goes on while it makes progress; `+
-		`long-running commands, such as "watch", "lock" and "bench", can wait longer`)
+	flags.DurationVar(&c.Timeout, "timeout", defaultTimeout,
+		"time limit for the whole command, including retries, unless the command's help says otherwise")
 }
 
 // Named reports whether the endpoints were set explicitly, by the flag or the variable.

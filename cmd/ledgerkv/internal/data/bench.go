@@ -31,8 +31,8 @@ entries that they append stay in the log.
 
 Use --workers to set the number of concurrent callers, or --rates to set the request rate. Each
 value that you give these flags is called a load level. Some workloads, such as those for streams
-and failover, cannot use a running cluster and are skipped. Ctrl-C stops the benchmark early.
-bench/README.md explains the figures and the full benchmark suite.`,
+and failover, cannot use a running cluster and are skipped. Ctrl-C stops the benchmark early;
+--timeout does not. bench/README.md explains the figures and the full benchmark suite.`,
 		Examples: [][2]string{
 			{"@ bench --quick", "run a sample of the workloads"},
 			{"@ bench --workloads put,get --workers 1,64 --window 10s --runs 3",

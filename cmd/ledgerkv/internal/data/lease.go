@@ -86,7 +86,7 @@ func leaseKeepaliveVerb() cli.Verb {
 		Long: `Renews LEASE immediately, and then at intervals of a third of its TTL. The command runs until it is
 interrupted or finds that the lease has ended. If the first renewal fails, the command exits. If a
 later renewal fails, the command retries it. You need the right to read or write each key attached
-to the lease.`,
+to the lease. --timeout applies to each renewal.`,
 		Examples: [][2]string{
 			{"@ lease keepalive 5577006791947779410", "keep the lease's keys alive"},
 		},
@@ -179,7 +179,7 @@ func leaseListVerb() cli.Verb {
 		Long: `Prints leases, each with its TTL and remaining time. With authentication enabled, the command
 requires the right "lease". To see every lease in the store, including those of other users, you
 also need the right "read" or "write" on the whole store. With LEASE, the command prints only that
-lease, and then its keys, one per line; you need the right to read or write each of those keys.`,
+lease, and then its keys, one per line; you need the right to read or write each of those keys.` + connect.WorkHelp,
 		Examples: [][2]string{
 			{"@ lease list", "list all leases"},
 			{"@ lease list 5577006791947779410", "show one lease and its keys"},

@@ -32,7 +32,9 @@ an unknown or empty field. For the maximum number of waiters shown, see docs/ref
 SINCE shows when the holder acquired the lock. For a waiter, and for a holder whose acquisition time
 is unknown, SINCE shows when the client asked for the lock.
 
-To release a lock whose holder hangs, revoke the holder's lease with "ledgerkv lease revoke".`,
+To release a lock whose holder hangs, revoke the holder's lease with "ledgerkv lease revoke".
+
+--timeout applies to each request.`,
 		Examples: [][2]string{
 			{"@ locks", "list the locks"},
 			{"@ locks jobs/billing", "show who holds jobs/billing"},

@@ -33,7 +33,9 @@ range's start key. The command requires admin rights.
 
 A redirected request counts on each node that it reaches. Long keys are truncated to the length
 given in docs/reference/limits.md. If the requests involve many different keys or clients, the reported counts
-can be too low. The output then states the largest possible undercount.`,
+can be too low. The output then states the largest possible undercount.
+
+--timeout does not limit the time for counting.`,
 		Examples: [][2]string{
 			{"@ top", "show the busiest keys and clients"},
 			{"@ top --for 1m --limit 30", "count for a minute, and print longer lists"},

@@ -19,9 +19,14 @@ import (
 )
 
 const serverHelp = "" +
-	`Runs the node whose data directory is --dir. On SIGTERM or an interrupt, the node tries to
-transfer leadership and then shuts down. On SIGHUP, it rereads the configuration file and applies
-changes to the log level, retention and some limits. It logs which changes need a restart.
+	`Runs the node whose data directory is --dir. On SIGHUP, it rereads the configuration file and
+applies changes to the log level, retention and some limits. It logs which changes need a restart.
+
+On SIGTERM or an interrupt, a node with --voters hands its vote to a spare, and waits for the copies
+of groups that have no majority without the stopping nodes. Every node then transfers leadership,
+finishes its requests and, with an archive, takes a last backup. That can take minutes; a second
+signal ends it at once. If the node exits with a failure, keep its directory, which may have the
+only copy of some writes. See "Closing" in docs/guides/hosting.md.
 
 Settings come from the configuration file. The file is config.json in the data directory, unless
 --config names another file. Flags and their environment variables override the file, even
