@@ -17,8 +17,8 @@
 // After [ErrUncertain] a write may or may not have been committed. After any other error the write
 // was not committed.
 //
-// The package has no third-party dependencies. docs/internals/threads.md describes a node's event loops and
-// the state that each loop owns.
+// The package's only third-party dependency is golang.org/x/text. docs/internals/threads.md describes a node's event
+// loops and the state that each loop owns.
 package node
 
 // A map of the files. A file belongs to the family that lists its name, or the longest part of its name before an
