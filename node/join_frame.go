@@ -35,6 +35,14 @@ type joinQuery struct {
 	Disk   bool    `json:"disk,omitempty"`
 	// Replica asks for the state of the node's replica of that group.
 	Replica GroupID `json:"replica,omitempty"`
+	// Dropped asks how the node's logs of those dropped groups end.
+	Dropped []GroupID `json:"dropped,omitempty"`
+}
+
+// joinEntry is an EntryID.
+type joinEntry struct {
+	Index Index `json:"index"`
+	Term  Term  `json:"term"`
 }
 
 // joinGroup is one group of the joining node.
@@ -83,6 +91,8 @@ type joinAnswer struct {
 	// Disk and Replica are set if a member of the cluster has asked for them.
 	Disk    witness.Disk     `json:"disk,omitzero"`
 	Replica *witness.Replica `json:"replica,omitempty"`
+	// Dropped has the last entries of the logs that a member has asked for; see keptEnds.
+	Dropped map[GroupID]joinEntry `json:"dropped,omitempty"`
 	// Restored is set if that cluster comes from a restore or recovery that is no rehearsal.
 	Restored *restoredState `json:"restored,omitempty"`
 	// Origin describes that cluster. Seeds are those of the answering node, if the query has any.

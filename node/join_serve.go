@@ -41,6 +41,7 @@ func (v receiver) Respond(h transport.Hello, mayJoin bool, query []byte) []byte 
 		if !mine.IsZero() && mine == theirs.ID {
 			n.witness.noteQuery(h.Node, &q)
 			n.witness.answerRestorer(&q, &a)
+			a.Dropped = n.witness.keptEnds(q.Dropped)
 		}
 	default:
 		n.peers.hintCaller(h)

@@ -8,10 +8,12 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
+	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/identity"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/witness"
 	"github.com/ledgerkv/ledgerkv/ledger"
+	"github.com/ledgerkv/ledgerkv/raft"
 	"github.com/ledgerkv/ledgerkv/snapshot"
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
@@ -43,8 +45,24 @@ type closedReplica struct {
 	state closedState
 	// reading is set while the archive has the files open, which can outlast their release.
 	reading bool
+	// archived is set once a backup has added the replica's log. A release has other causes too.
+	archived bool
+	// end is nil until this process has closed the log, or has read it.
+	end *logEnd
 	// closingNote is zero unless this process has closed the replica.
 	closingNote
+}
+
+// logEnd is how the log of a closed replica ends.
+type logEnd struct {
+	last    EntryID
+	members raft.Configuration
+}
+
+func (c *closedReplicas) noteEnd(id GroupID, log *ledger.Ledger) {
+	all := log.Configurations()
+	end := &logEnd{last: log.Last(), members: all[len(all)-1].Configuration}
+	c.edit(id, func(r *closedReplica) { r.end = end })
 }
 
 // closingNote has what the files of a replica don't show.
@@ -160,6 +178,24 @@ func (w *witnessState) DroppedReplicas() (ids []GroupID) {
 	return ids
 }
 
+func (w *witnessState) UnreleasedDrops() []GroupID {
+	var ids []GroupID
+	s := w.node.catalog.state()
+	for _, g := range w.node.identity.heldGroups() {
+		if s.IsDropped(catalog.Definition(g)) && w.closed.get(g.ID).state < releasedByArchive {
+			ids = append(ids, g.ID)
+		}
+	}
+	ids = append(ids, w.DroppedReplicas()...) // They are read last, so that one that retires meanwhile is not missed.
+	slices.Sort(ids)
+	return slices.Compact(ids)
+}
+
+func (w *witnessState) NoteArchived(id GroupID) {
+	w.closed.edit(id, func(r *closedReplica) { r.archived = true })
+	w.ReleaseDropped(id)
+}
+
 func (w *witnessState) ReleaseDropped(id GroupID) { w.closed.advance(id, releasedByArchive) }
 
 func (w *witnessState) NoteAttempt(ids []GroupID) {
@@ -197,6 +233,7 @@ func (w *witnessState) ReadDropped(id GroupID, read func(witness.DroppedReplica)
 	if err != nil {
 		return fmt.Errorf("node: opening the log of the dropped group %q: %w", g.Name, err)
 	}
+	w.closed.noteEnd(id, log)
 	snapshots := closed.snapshots
 	if snapshots == nil {
 		owner := snapshot.Identity{Cluster: n.cluster, Group: id, Incarnation: datadir.Incarnation}

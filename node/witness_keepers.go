@@ -9,6 +9,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/cluster/witness"
 	"github.com/ledgerkv/ledgerkv/ledger"
+	"github.com/ledgerkv/ledgerkv/raft"
 )
 
 // This file finds the replicas with which a closing node can leave its writes (docs/internals/adr/0019).
@@ -18,6 +19,8 @@ const (
 	keeperProbe = 0
 	// keeperWait, plus two round trips, is how long a peer has to learn that an entry is committed, and to answer.
 	keeperWait = time.Second
+	// maxDroppedPerQuery keeps a query and its answer within maxJoinBytes.
+	maxDroppedPerQuery = 4096
 )
 
 var errPeerLeaves = errors.New("the peer is about to stop")
@@ -43,7 +46,7 @@ func (w *witnessState) Keepers(ctx context.Context, entries map[GroupID]Index) m
 	return found
 }
 
-func (r *replica) keepers(ctx context.Context, index Index) (k witness.Keepers) {
+func (r *replica) keepers(ctx context.Context, index Index) witness.Keepers {
 	self := r.node.ID()
 	c := r.configuration.Load().Configuration
 	answers := make([]error, len(c.Members))
@@ -54,14 +57,27 @@ func (r *replica) keepers(ctx context.Context, index Index) (k witness.Keepers) 
 		}
 	}
 	calls.Wait()
-	keeps := map[NodeID]bool{}
+	var having, leaving []NodeID
 	for i, m := range c.Members {
-		// A peer may have begun to close since it answered.
-		if x := r.node.catalog.state().Node(m.ID); m.ID != self && answers[i] == nil && (x == nil || !x.Leaving) {
-			keeps[m.ID] = true
+		if m.ID != self && answers[i] == nil {
+			having = append(having, m.ID)
 		}
 		if m.Voter && errors.Is(answers[i], errPeerLeaves) {
-			k.Leaving = append(k.Leaving, m.ID)
+			leaving = append(leaving, m.ID)
+		}
+	}
+	k := r.node.keepersAmong(having, c)
+	k.Leaving = leaving
+	return k
+}
+
+// keepersAmong describes the peers that have answered that they have the writes of a group with the members c.
+func (n *Node) keepersAmong(peers []NodeID, c raft.Configuration) (k witness.Keepers) {
+	keeps := map[NodeID]bool{}
+	for _, id := range peers {
+		// A peer may have begun to close since it answered.
+		if x := n.catalog.state().Node(id); x == nil || !x.Leaving {
+			keeps[id] = true
 		}
 	}
 	isKeeper := func(id NodeID) bool { return keeps[id] }
@@ -88,4 +104,49 @@ func (r *replica) askKeeper(ctx context.Context, peer NodeID, index Index) error
 		err = r.node.catalog.pause(ctx)
 	}
 	return err
+}
+
+func (w *witnessState) DroppedKeepers(ctx context.Context, ids []GroupID) map[GroupID]witness.Keepers {
+	var answers []joinAnswer
+	for some := range slices.Chunk(ids, maxDroppedPerQuery) {
+		answers = append(answers, w.askMembers(ctx, w.otherMembers(), joinQuery{Probe: true, Dropped: some})...)
+	}
+	found := map[GroupID]witness.Keepers{}
+	for _, id := range ids {
+		own := w.closed.get(id).end
+		if own == nil {
+			found[id] = witness.Keepers{}
+			continue
+		}
+		var having []NodeID
+		for _, a := range answers {
+			// Nobody knows what a dropped group has committed. But every acknowledged entry is in the log that would
+			// win an election, so only a log that ends no earlier can stand in for this one.
+			if end, kept := a.Dropped[id]; kept && !EntryID(end).Less(own.last) {
+				having = append(having, a.Node)
+			}
+		}
+		found[id] = w.node.keepersAmong(having, own.members)
+	}
+	return found
+}
+
+// keptEnds answers DroppedKeepers with the logs that this node has archived, or keeps for its archive. It does not
+// block.
+func (w *witnessState) keptEnds(ids []GroupID) map[GroupID]joinEntry {
+	if len(ids) == 0 || !w.archiveExpected.Load() {
+		return nil
+	}
+	waiting := w.DroppedReplicas()
+	ends := map[GroupID]joinEntry{}
+	for _, id := range ids {
+		if r := w.closed.get(id); r.end != nil && (r.archived || slices.Contains(waiting, id)) {
+			ends[id] = joinEntry(r.end.last)
+		}
+	}
+	// This follows the read, so that a node which leaves later answers for those logs itself.
+	if w.node.catalog.policy.leaving.Load() {
+		return nil
+	}
+	return ends
 }

@@ -138,6 +138,7 @@ func (a *Archiver) Start() bool {
 		defer close(a.done)
 		defer a.state.Active.Store(false)
 		a.startSettingsCheck()
+		a.readDropEnds(a.host.Closing) // Peers that close ask for them, and the first step may hang.
 		a.run(a.host.Closing)
 		a.checkOut(ctx)
 		return nil

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"io/fs"
 	"slices"
 	"strings"
@@ -77,7 +78,7 @@ type tenantCluster struct {
 	buckets []*sharedBucket
 }
 
-func newTenantCluster(t *testing.T, nodes, replicas int) *tenantCluster {
+func newTenantCluster(t *testing.T, nodes, replicas int, changes ...func(*kv.HostOptions)) *tenantCluster {
 	c := &tenantCluster{t: t}
 	for range nodes {
 		c.buckets = append(c.buckets, &sharedBucket{files: &c.files})
@@ -86,6 +87,9 @@ func newTenantCluster(t *testing.T, nodes, replicas int) *tenantCluster {
 		o.Archive.Storage = c.buckets[i]
 		o.Node.KeepDropped = time.Second
 		o.Groups[0].SegmentSize = 64 << 10
+		for _, change := range changes {
+			change(o)
+		}
 	}})
 	_, err := c.Host(0).CreateGroup(t.Context(), kv.NewGroup{Name: "acme", Replicas: replicas})
 	require.NoError(t, err)
@@ -254,5 +258,46 @@ func TestARestoreWaitsForTheLastWritesOfADroppedStore(t *testing.T) {
 		item, err := c.Host(behind).DB("acme").Get(t.Context(), []byte("order"))
 		require.NoError(t, err)
 		require.Equal(t, "last order", string(item.Value))
+	})
+}
+
+func TestCloseLeavesADroppedStoreOnlyWithNodesThatHaveItsWrites(t *testing.T) {
+	for _, restarts := range []bool{false, true} {
+		t.Run(fmt.Sprint("restarts=", restarts), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := newTenantCluster(t, 3, 3)
+				leader := c.LeaderOf("acme")
+				current, behind := (leader+1)%c.Size(), (leader+2)%c.Size()
+				c.setDown(true)
+				c.Crash(behind)
+				c.order(leader, "last order")
+				require.NoError(t, c.Host(leader).DropGroup(t.Context(), "acme"))
+				time.Sleep(time.Second)
+				if restarts {
+					c.Crash(current)
+					c.Restart(current)
+				}
+				c.Restart(behind)
+				time.Sleep(10 * time.Second)
+
+				began := time.Now()
+				require.NoError(t, c.Host(leader).Close())
+				require.Less(t, time.Since(began), 10*time.Second)
+				require.ErrorContains(t, c.Host(current).Close(), "a dropped group or a replaced one")
+				c.Crash(current)
+			})
+		})
+	}
+}
+
+func TestCloseReliesOnAPeerThatHasArchivedADroppedStore(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newTenantCluster(t, 3, 3, func(o *kv.HostOptions) { o.Node.KeepDropped = time.Hour })
+		c.buckets[0].down.Store(true)
+		c.order(0, "last order")
+		require.NoError(t, c.Host(0).DropGroup(t.Context(), "acme"))
+		time.Sleep(10 * time.Second)
+		c.requireComplete("last order")
+		require.NoError(t, c.Host(0).Close())
 	})
 }

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/clock"
+	"github.com/ledgerkv/ledgerkv/internal/cluster/witness"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -38,6 +39,7 @@ var (
 	errReplaced = errors.New("a backup would make the successor of this cluster give way")
 	errInDoubt  = errors.New("no quorum has confirmed the end of the log since this node started")
 	errSkipped  = errors.New("a group is not open, or has had no leader since the restore")
+	errDropLeft = errors.New("the log of a dropped group could not be read yet")
 )
 
 // departure is a request for a last backup, usually a call of Finish.
@@ -45,12 +47,19 @@ type departure struct {
 	ctx  context.Context
 	asOf time.Time
 	// writes has the last entry of each group that may be an acknowledged write.
-	writes map[node.GroupID]node.Index
-	// unarchived names the groups for which the archive is not known to have that entry.
-	unarchived atomic.Pointer[map[node.GroupID]string]
+	writes     map[node.GroupID]node.Index
+	unarchived atomic.Pointer[unarchived]
 	// failed is set once an attempt at the last backup has failed.
 	failed atomic.Bool
 	err    error
+}
+
+// unarchived is what the archive is not known to have of a departure's writes.
+type unarchived struct {
+	// names describes those groups for an error.
+	names map[node.GroupID]string
+	// dropped are those of them that were dropped or replaced, and have a replica on this node.
+	dropped []node.GroupID
 }
 
 // ContinueWhileLeaving resumes the regular backups until ctx ends, beginning with one after shortWait. A node may wait
@@ -104,6 +113,7 @@ func (a *Archiver) checkOut(job context.Context) {
 		return
 	}
 	defer context.AfterFunc(d.ctx, cancel)()
+	a.readDropEnds(ctx)
 	a.moveHolds()
 	d.writes = map[node.GroupID]node.Index{}
 	for id, h := range a.holds {
@@ -157,7 +167,10 @@ func (a *Archiver) retryLastBackup(ctx context.Context, d *departure) (failure e
 		a.noteUnarchived(d)
 		err := a.lastBackup(ctx, d)
 		a.noteUnarchived(d) // The attempt may have found damage, or a successor that has all writes.
-		if err == nil && a.lacksRestore() && len(*d.unarchived.Load()) > 0 {
+		if err == nil && len(d.unarchived.Load().dropped) > 0 {
+			err = errDropLeft
+		}
+		if err == nil && a.lacksRestore() && len(d.unarchived.Load().names) > 0 {
 			err = errSkipped
 		}
 		switch {
@@ -210,22 +223,36 @@ func (a *Archiver) noteUnarchived(d *departure) {
 		}
 	}
 	lacking := a.restoredWithoutReplica()
+	var dropped []node.GroupID
 	if a.lacksDrop() && !a.host.Node.Rehearsal() && !a.presence.replaced.Load() {
 		lacking = "a dropped group"
+		dropped = a.unarchivedDrops()
 	}
-	// Such a group has no replica here. A node that continues with the first group answers for it instead.
+	// Any node can record a drop, or miss a group of a restore. So one that continues with the first group answers for
+	// that. It does not answer for a dropped group's writes, because it may have joined since.
 	if len(d.writes) > 0 && lacking != "" {
 		first := slices.Min(slices.Collect(maps.Keys(d.writes)))
 		names[first] = cmp.Or(names[first], lacking)
 	}
-	d.unarchived.Store(&names)
+	for _, id := range dropped {
+		names[id] = fmt.Sprintf("a dropped group or a replaced one, with the ID %d", id)
+	}
+	d.unarchived.Store(&unarchived{names, dropped})
+}
+
+// keepersOf asks which running replicas have a departure's writes, including those of dropped groups. Any goroutine.
+func (a *Archiver) keepersOf(ctx context.Context, d *departure, u *unarchived) map[node.GroupID]witness.Keepers {
+	keepers := a.presence.node.Keepers(ctx, d.writes)
+	maps.Copy(keepers, a.presence.node.DroppedKeepers(ctx, u.dropped))
+	return keepers
 }
 
 // limitOf returns how long the last backup is worth trying. Any goroutine.
 func (a *Archiver) limitOf(ctx context.Context, d *departure) time.Duration {
 	limit := idleLimit
-	for id, peers := range a.presence.node.Keepers(ctx, d.writes) {
-		switch _, unarchived := (*d.unarchived.Load())[id]; {
+	keepers := a.keepersOf(ctx, d, d.unarchived.Load())
+	for id, peers := range keepers {
+		switch _, unarchived := d.unarchived.Load().names[id]; {
 		case peers.Continue:
 			limit = rolloutLimit
 		case unarchived && !peers.Any:
@@ -245,8 +272,9 @@ func (a *Archiver) reportLastBackup(ctx context.Context, d *departure, err error
 	if a.lacksRestore() {
 		err = fmt.Errorf("the cluster's restore or recovery has no known backup: %w", a.explainRefusal(err))
 	}
-	keepers := a.presence.node.Keepers(ctx, d.writes)
-	for id, name := range *d.unarchived.Load() {
+	u := d.unarchived.Load()
+	keepers := a.keepersOf(ctx, d, u)
+	for id, name := range u.names {
 		if !keepers[id].Any {
 			a.log.Error("the last backup has failed, so the archive may lack the latest writes", "err", err)
 			return fmt.Errorf("kv: the last backup has failed, and neither the archive nor a running replica is known "+

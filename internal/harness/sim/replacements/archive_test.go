@@ -131,6 +131,9 @@ func (s storage) Delete(ctx context.Context, name string) error {
 
 func (s storage) Get(ctx context.Context, name string) ([]byte, error) {
 	_ = clock.Sleep(ctx, time.Duration(s.user.side.readTime.Load())) // The request reports an ended context.
+	if onRead, ok := ctx.Value(onReadKey{}).(func()); ok && strings.Contains(name, "data/") {
+		onRead()
+	}
 	var found bool
 	var f file
 	err := s.request(ctx, func() {

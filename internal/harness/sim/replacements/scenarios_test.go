@@ -45,6 +45,7 @@ var scenarios = []struct {
 	{"vanished", withAnySize((*run).unmountInAnyWay), true},
 	{"moved", (*run).moveArchive, true},
 	{"no-restore", withAnySize((*run).startEmptyInAnyWay), true},
+	{"replaced", (*run).switchAfterAnyReplacement, true},
 }
 
 // startFirst starts the service for the first time.
