@@ -38,8 +38,9 @@ const (
 // Keep the node's directory then.
 //
 // With an archive, Close returns an error if it leaves acknowledged writes with neither the archive nor a running
-// replica. It first retries the last backup for a minute. The writes are still in the node's directory. If no other
-// voter keeps running, Close also finishes the archive's overdue snapshots, renewals and pruning, without a limit.
+// replica. It first retries the last backup for a minute, unless the archive refuses it or has vanished. The writes
+// are still in the node's directory. If no other voter keeps running, Close also finishes the archive's overdue
+// snapshots, renewals and pruning, without a limit.
 //
 // The waits for votes, WhileOpen calls, leadership transfers, requests, writes, backup and snapshots have timeouts;
 // see docs/guides/hosting.md. Unless a timeout expires or a group loses its quorum, Close makes no write fail

@@ -76,6 +76,8 @@ type Archiver struct {
 	tidied atomic.Bool
 	// vanished is set while the archive has lost all backups. recheck makes the next step look for that.
 	vanished, recheck atomic.Bool
+	// beginsAnew is set from when the node has seen anewFile until it has removed that.
+	beginsAnew atomic.Bool
 	// marked is set once the node's directory shows that the archive has had a backup.
 	marked bool
 
@@ -353,6 +355,7 @@ func (a *Archiver) backup(ctx context.Context, source *runSource) error {
 		}
 	}
 	a.reportDamage(result)
+	a.removeAnewFile(ctx, result)
 	if len(result.Groups) > 0 {
 		a.vanished.Store(false) // Only the manifest was lost, and the backup has put it back.
 	}

@@ -200,6 +200,9 @@ func (a *Archiver) isRefusal(err error) bool {
 	if errors.Is(err, archive.ErrOtherCluster) {
 		return a.standing.load() != waitsForOwner
 	}
+	if errors.Is(err, errVanished) {
+		return true // Unlike in an outage, the storage has answered.
+	}
 	return isDenied(err) || errors.Is(err, errReplaced) || errors.Is(err, archive.ErrEncrypted)
 }
 
@@ -376,6 +379,7 @@ func (a *Archiver) backUpCommitted(ctx context.Context, asOf time.Time, committe
 	a.checkIfQuick(ctx)
 	result, err := a.archive.Backup(ctx, a.inheriting(source), archive.BackupOptions{SkipCheck: !a.upkeep.suspect.Load()})
 	a.reportDamage(result)
+	a.removeAnewFile(ctx, result)
 	a.presence.archived.CompareAndSwap(false, len(result.Groups) > 0 && !a.leavesRestore(result))
 	err = withoutPostponed(err)
 	if err == nil || result.Time.IsZero() {

@@ -11,13 +11,18 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
+	"github.com/ledgerkv/ledgerkv/kv/archive"
 )
 
 // This file keeps a node from beginning a new archive in the place of one that has vanished. That place is usually
 // the bare mount point of a volume, where no restore would look.
 
+// anewFile is the file with which an operator allows that. It is in the archive, so it needs no port, no restart and no
+// key, reaches all nodes, and holds only for the place that the operator has seen.
+const anewFile = "begin-anew"
+
 var errVanished = errors.New("the archive has vanished: it had backups of this cluster, and now has none; mount its " +
-	"volume or put its files back, or, to begin anew, " + takeOverCommand)
+	`volume or put its files back, or, to begin anew, create an empty file named "` + anewFile + `" in the archive`)
 
 // checkEmpty is called for an archive without backups. It returns nil if the node may take the first one.
 func (a *Archiver) checkEmpty(ctx context.Context) error {
@@ -29,11 +34,23 @@ func (a *Archiver) checkEmpty(ctx context.Context) error {
 	if !errors.Is(err, iofs.ErrNotExist) {
 		return err
 	}
-	a.vanished.Store(true)
-	if a.opts.Encrypt != nil { // No manifest is left that would refuse a backup without the key.
-		return fmt.Errorf("%w, with the public key as --recipient (in Go, archive.Options.Encrypt)", errVanished)
+	_, err = a.storage.Get(ctx, anewFile)
+	if err == nil {
+		a.beginsAnew.Store(true)
 	}
+	if !errors.Is(err, iofs.ErrNotExist) {
+		return err
+	}
+	a.vanished.Store(true)
 	return errVanished
+}
+
+// removeAnewFile follows a backup, so that the file does not hide a later loss. After a failure, the next call tries
+// again.
+func (a *Archiver) removeAnewFile(ctx context.Context, result archive.Result) {
+	if len(result.Groups) > 0 && a.beginsAnew.Load() && a.storage.Delete(ctx, anewFile) == nil {
+		a.beginsAnew.Store(false)
+	}
 }
 
 // archivedMark returns the content of datadir.ArchivedFile for this cluster and destination. It returns "" if the

@@ -1,8 +1,10 @@
 package archiver_test
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -21,7 +23,7 @@ func TestAnIdleNodeMissesItsArchiveUntilItIsMoved(t *testing.T) {
 		time.Sleep(10 * time.Minute)
 		require.NoError(t, os.RemoveAll(dirs[0]))
 		time.Sleep(15 * time.Second)
-		require.Regexp(t, "has vanished.*backup create --take-over", archiveProblem(c.Host(0)))
+		require.Regexp(t, "has vanished.*begin-anew", archiveProblem(c.Host(0)))
 		require.ErrorContains(t, c.Host(0).Close(), "has vanished")
 		c.Crash(0)
 
@@ -55,8 +57,49 @@ func TestALostManifestIsNoVanishedArchive(t *testing.T) {
 	})
 }
 
-// An empty destination does not refuse a backup without a key, so the bare command would store plain data.
-func TestTheAdviceForAVanishedArchiveKeepsItEncrypted(t *testing.T) {
+func TestCloseFailsAtOnceWithoutItsArchiveAndNamesAStepThatWorks(t *testing.T) {
+	for _, nodes := range []int{1, 3} {
+		t.Run(fmt.Sprint(nodes), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				dir := filepath.Join(t.TempDir(), "backups")
+				c := startWithDirs(t, slices.Repeat([]string{dir}, nodes))
+				time.Sleep(20 * time.Second)
+				require.NoError(t, os.RemoveAll(dir))
+				for i := range nodes {
+					began := time.Now()
+					err := c.Host(i).Close()
+					require.Less(t, time.Since(began), 10*time.Second)
+					if i < nodes-1 {
+						require.NoError(t, err, "a running replica has the writes")
+					} else {
+						require.ErrorContains(t, err, `create an empty file named "begin-anew"`)
+					}
+					c.Crash(i)
+				}
+
+				beginAnew(t, dir)
+				for i := range nodes {
+					c.Restart(i)
+				}
+				_, err := c.Store(0).Put(t.Context(), []byte("later"), nil)
+				require.NoError(t, err)
+				for i := range nodes {
+					require.NoError(t, c.Host(i).Close())
+					c.Crash(i)
+				}
+				requireBackup(t, dir)
+				require.NoFileExists(t, filepath.Join(dir, "begin-anew"))
+			})
+		})
+	}
+}
+
+func beginAnew(t *testing.T, dir string) {
+	require.NoError(t, os.MkdirAll(dir, 0o700))
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "begin-anew"), nil, 0o600))
+}
+
+func TestARunningNodeBeginsAnewOnceAndKeepsItsArchiveEncrypted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		dir := filepath.Join(t.TempDir(), "backups")
 		c := kvtest.NewWith(t, 1, kvtest.Options{Configure: func(_ int, opts *kv.HostOptions) {
@@ -66,7 +109,19 @@ func TestTheAdviceForAVanishedArchiveKeepsItEncrypted(t *testing.T) {
 		time.Sleep(12 * time.Second)
 		require.NoError(t, os.RemoveAll(dir))
 		time.Sleep(15 * time.Second)
-		require.Regexp(t, "has vanished.*--take-over.*--recipient", archiveProblem(c.Host(0)))
+		require.Contains(t, archiveProblem(c.Host(0)), "has vanished")
+
+		beginAnew(t, dir)
+		time.Sleep(15 * time.Second)
+		require.NotContains(t, archiveProblem(c.Host(0)), "has vanished")
+		catalog, err := archive.New(archive.Dir(dir), archive.Options{}).Open(t.Context())
+		require.NoError(t, err)
+		require.True(t, catalog.Encrypted)
+
+		for _, name := range []string{"latest", "manifests", "data"} {
+			require.NoError(t, os.RemoveAll(filepath.Join(dir, name)))
+		}
+		require.ErrorContains(t, c.Host(0).Close(), "has vanished")
 		c.Crash(0)
 	})
 }

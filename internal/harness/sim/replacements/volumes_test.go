@@ -21,6 +21,7 @@ const (
 
 	unsharedWords = "don't share one archive"
 	vanishedWords = "has vanished"
+	anewFile      = "begin-anew"
 )
 
 // Location is the same for the storages of one bucket.
@@ -109,7 +110,7 @@ func (r *run) unmount(whileStopped, closes, beginsAnew bool) {
 	if whileStopped {
 		replicas = r.restart(replicas)
 	}
-	r.expectProblem(replicas, vanishedWords, "--take-over")
+	r.expectProblem(replicas, vanishedWords, anewFile)
 	r.expectService(replicas, startTime)
 	if closes {
 		if r.closeInBatches(replicas, pick(r, 1, 3)) == nil {
@@ -121,10 +122,16 @@ func (r *run) unmount(whileStopped, closes, beginsAnew bool) {
 	if names := r.bucket.find("manifests/", 0); len(names) > 0 {
 		r.failf(strayCopy, "%v", names)
 	}
-	if beginsAnew {
-		r.takeOver(replicas[0])
-	} else {
+	switch {
+	case !beginsAnew:
 		r.bucket.mount(volume)
+	case r.oneIn(2):
+		r.takeOver(replicas[0])
+	default:
+		if err := r.operatorStorage().Put(r.t.Context(), anewFile, nil); err != nil {
+			r.t.Fatal(err)
+		}
+		time.Sleep(missingFor) // The replicas have looked for that name before.
 	}
 	if r.oneIn(2) {
 		r.expectNoProblem(replicas)
