@@ -66,7 +66,7 @@ type MemberChange struct {
 }
 
 // Members returns a group's members, as known to the node that responds. If group is "", Members
-// returns the nodes of the cluster.
+// returns the nodes of the cluster. A user needs some right on a group that it names.
 func (c *Client) Members(ctx context.Context, group string) (Members, error) {
 	return c.members(ctx, group, false)
 }

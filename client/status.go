@@ -153,7 +153,7 @@ func (c *Client) RaiseFormat(ctx context.Context, group string, to uint32) (uint
 // parallel. It then queries any other members that those nodes report. The result includes the
 // endpoints that did not respond, except discovered ones whose nodes have left the cluster. Status
 // fails only if no node returns its status. The result is sorted by ID and then by endpoint. A node that the
-// cluster has recorded as absent gets half a second to respond.
+// cluster has recorded as absent gets half a second to respond. A user sees only the groups on which it has a right.
 //
 // A node of another cluster counts as unreachable, with ErrWrongCluster. If the client has no cluster yet, because
 // its endpoints are of two, Status returns the nodes of both together with ErrWrongCluster.
@@ -256,13 +256,17 @@ func (c *Client) statusesOf(ctx context.Context, endpoints []*endpoint, absent m
 		if errors.Is(n.Err, context.Canceled) && ctx.Err() == nil {
 			n.Err = fmt.Errorf("%w: %s does not respond, and its node is absent from the cluster", ErrUnavailable, n.Endpoint)
 		}
-		nodes = append(nodes, n)
 		maps.Copy(absent, n.absentMembers())
 		for _, g := range n.Groups {
 			for _, m := range g.Members {
 				c.learn(m.ID, m.Client)
 			}
 		}
+		if len(n.Groups) == 1 && n.Groups[0].Name == "" { // It stands for the groups that the user may not see.
+			n.Groups = nil
+			n.Report.Groups = nil
+		}
+		nodes = append(nodes, n)
 	}
 	return nodes
 }

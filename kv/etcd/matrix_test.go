@@ -199,8 +199,10 @@ func otherRows(unique uint64) []row {
 		{service.OpStatus, append([]string{"node"}, users...), []request{native("", rpc.VerbStatus, &rpc.Empty{}),
 			viaEtcd("Maintenance/Status", &pb.StatusRequest{})}},
 		{service.OpStatus, users, []request{adminPage("/status")}}, // Nodes ask each other at the client port.
-		{service.OpMembers, append([]string{"node"}, users...), []request{native("kv", rpc.VerbMembers, &rpc.MembersArgs{}),
+		{service.OpMembers, append([]string{"node"}, users...), []request{native("", rpc.VerbMembers, &rpc.MembersArgs{}),
 			viaEtcd("Cluster/MemberList", &pb.MemberListRequest{})}},
+		{service.OpMembers, append([]string{"node", "reader", "operator"}, leasers...), // It needs a right on the group.
+			[]request{native("kv", rpc.VerbMembers, &rpc.MembersArgs{})}},
 		{service.OpAppend, alices, []request{native("log", rpc.VerbAppend, &rpc.AppendArgs{})}},
 		{service.OpAppendBatch, alices, []request{native("log", rpc.VerbAppendBatch, &rpc.AppendBatchArgs{})}},
 		{service.OpLogGet, []string{"root", "reader"}, []request{native("log", rpc.VerbLogGet, &rpc.LogGetArgs{Index: 1})}},

@@ -148,18 +148,19 @@ func TestMetricsFollowTheEventsThatEtcdsAlertsLookFor(t *testing.T) {
 }
 
 func TestWhoMaySeeTheMetrics(t *testing.T) {
-	const noHandshake = 0
+	const noHandshake, scrapeToken = 0, "the-token-for-metrics"
+	t.Setenv("LEDGERKV_METRICS_TOKEN", scrapeToken)
 	for _, test := range []struct {
 		name          string
 		access        server.Access
 		openToClients bool
 		codes         map[string]int // by key of callers
 	}{
-		{"default", "", true, map[string]int{"anonymous": 401, "stranger": 401, "bob": 200}},
+		{"default", "", true, map[string]int{"anonymous": 401, "stranger": 401, "bob": 403, "root": 200}},
 		{"open", server.AccessOpen, true, map[string]int{"anonymous": 200, "stranger": 200}},
-		{"certificates", "", false, map[string]int{"anonymous": noHandshake, "stranger": 401, "alice": 200}},
+		{"certificates", "", false, map[string]int{"anonymous": noHandshake, "stranger": 401, "alice": 403, "root": 200}},
 		{"identity", server.AccessIdentity, true,
-			map[string]int{"anonymous": 401, "stranger": 401, "expired token": 401, "alice": 200, "bob": 200}},
+			map[string]int{"anonymous": 401, "stranger": 401, "expired token": 401, "alice": 403, "bob": 403, "root": 200}},
 		{"off", server.AccessOff, true, map[string]int{"root": 403}},
 	} {
 		t.Run(test.name, func(t *testing.T) {
@@ -183,6 +184,18 @@ func TestWhoMaySeeTheMetrics(t *testing.T) {
 				code, page := getMetrics(t, web, "https://"+c.Host(0).Addr("etcd"), callers[name].token)
 				require.Equal(t, want, code, "%s: %s", name, page)
 				require.Equal(t, want == http.StatusOK, strings.Contains(string(page), "etcd_server_has_leader 1"), name)
+			}
+			// The token replaces a user, but not the certificate that the port's TLS asks for.
+			for _, certificate := range []string{"", "prometheus"} {
+				want := http.StatusOK
+				if certificate == "" && !test.openToClients {
+					want = noHandshake
+				} else if test.access == server.AccessOff {
+					want = http.StatusForbidden
+				}
+				web := &http.Transport{TLSClientConfig: p.tls(certificate)}
+				code, page := getMetrics(t, web, "https://"+c.Host(0).Addr("etcd"), scrapeToken)
+				require.Equal(t, want, code, "%q: %s", certificate, page)
 			}
 		})
 	}

@@ -156,7 +156,7 @@ func TestRefusalsAreCountedByPortAndLoggedAtABoundedRate(t *testing.T) {
 	}
 	require.Error(t, viaEtcd("KV/Put", &pb.PutRequest{}).send(bob))
 	require.NoError(t, viaEtcd("KV/Put", &pb.PutRequest{Key: []byte("b/key")}).send(bob))
-	metrics, err := bob.page("/metrics")
+	metrics, err := p.as("root").page("/metrics")
 	require.NoError(t, err)
 	counted := regexp.MustCompile(`(?m)^ledgerkv_port_requests_total\{.*"put".*$`).FindAllString(metrics, -1)
 	require.ElementsMatch(t, []string{

@@ -41,8 +41,12 @@ func (h handler) changeAccess(
 			changes[i].Record = c.Record
 		}
 		if changes[i].Kind != access.KindQuota && !r.Users {
+			users := h.svc.Users().Name
+			if !h.svc.Sight(r.Who).Names(users) {
+				users = "another store"
+			}
 			return nil, rpc.BadRequest(rpc.FieldGroup, "expected %s, which has the users of all groups, found %s",
-				h.svc.Users().Name, g.Name)
+				users, g.Name)
 		}
 	}
 	if err := checkFirstUser(h.svc.AccessState(), r.Who.Name, changes); err != nil {

@@ -6,6 +6,7 @@ import (
 	"net"
 	"net/http"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/rights"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/serve/monitor"
 	"github.com/ledgerkv/ledgerkv/internal/serve/monitor/profiles"
@@ -27,6 +28,7 @@ import (
 //	/status    the result of Server.Report as JSON
 //	/debug/pprof/
 //
+// A user sees only the groups on which it has a right. Metrics and profiles need a right on all groups.
 // Certificates identify callers only if the request's TLS field is set. By default, profiles are served
 // only on connections to a loopback address.
 func (s *Server) Admin() http.Handler {
@@ -36,36 +38,51 @@ func (s *Server) Admin() http.Handler {
 	})
 }
 
-// adminPages returns the routes of Admin. onLoopback reports whether a request has arrived at a loopback address.
+// adminPages returns the handler of Admin. onLoopback reports whether a request has arrived at a loopback address.
 func (s *Server) adminPages(onLoopback func(*http.Request) bool) *http.ServeMux {
-	mux, access, monitored := http.NewServeMux(), &s.opts.AdminAccess, s.monitor.HandlerFor(s.seesReasons)
-	for path := range monitor.Probes {
-		mux.Handle("GET "+path, monitored)
-	}
-	mux.Handle("GET /metrics", s.guard("metrics", s.checkMetrics, monitor.VerbMetrics, monitored.ServeHTTP))
-	checkProfiles := func(r *http.Request) (int, error) { return s.checkProfiles(r, onLoopback(r)) }
-	mux.Handle(profiles.Path, s.guard("profiles", checkProfiles, monitor.VerbProfile, s.profilePages))
-	for path, page := range map[string]http.HandlerFunc{
-		"/{$}": s.overview.ServeHTTP, "/cluster": s.overview.ServeJSON, "/status": s.statusPage,
-	} {
-		mux.Handle("GET "+path, s.guard("status", s.checkStatus, rpc.VerbStatus, func(w http.ResponseWriter, r *http.Request) {
-			s.monitor.Request(monitor.Admin, rpc.VerbStatus, rpc.CodeOK)
-			page(w, r)
-		}))
-	}
-	if access.showsData() {
-		mux.HandleFunc("/console/", s.dataPages)
-		return mux
-	}
-	mux.HandleFunc("/console/", func(w http.ResponseWriter, _ *http.Request) {
-		s.refusePage(w, monitor.VerbOther, http.StatusForbidden,
-			"the data pages are disabled (admin_access.data in the node's settings)")
-	})
-	if s.hasClusterSignIn() {
-		mux.Handle("POST /console/signin", s.console)
-		mux.Handle("POST /console/signout", s.console)
+	mux := http.NewServeMux()
+	for pattern, page := range s.adminRoutes(onLoopback) {
+		mux.Handle(pattern, page)
 	}
 	return mux
+}
+
+// adminRoutes returns the pages by their patterns. A test visits each one as a tenant.
+func (s *Server) adminRoutes(onLoopback func(*http.Request) bool) map[string]http.HandlerFunc {
+	routes := map[string]http.HandlerFunc{}
+	monitored := s.monitor.HandlerFor(s.probeSight).ServeHTTP
+	for path := range monitor.Probes {
+		routes["GET "+path] = monitored
+	}
+	routes["GET /metrics"] = s.guard("metrics", s.checkMetrics, monitor.VerbMetrics, monitored)
+	checkProfiles := func(r *http.Request) (int, error) { return s.checkProfiles(r, onLoopback(r)) }
+	routes[profiles.Path] = s.guard("profiles", checkProfiles, monitor.VerbProfile, s.profilePages)
+	for path, page := range map[string]func(http.ResponseWriter, *http.Request, rights.Sight){
+		"/{$}": s.overview.ServePage, "/cluster": s.overview.ServeJSON, "/status": s.statusPage,
+	} {
+		routes["GET "+path] = func(w http.ResponseWriter, r *http.Request) {
+			sight, status, refusal := s.checkStatus(r)
+			if refusal != nil {
+				s.refuseCaller(w, r, "status", rpc.VerbStatus, status, refusal)
+				return
+			}
+			s.monitor.Request(monitor.Admin, rpc.VerbStatus, rpc.CodeOK)
+			page(w, r, sight)
+		}
+	}
+	if s.opts.AdminAccess.showsData() {
+		routes["/console/"] = s.dataPages
+		return routes
+	}
+	routes["/console/"] = func(w http.ResponseWriter, _ *http.Request) {
+		s.refusePage(w, monitor.VerbOther, http.StatusForbidden,
+			"the data pages are disabled (admin_access.data in the node's settings)")
+	}
+	if s.hasClusterSignIn() {
+		routes["POST /console/signin"] = s.console.ServeHTTP
+		routes["POST /console/signout"] = s.console.ServeHTTP
+	}
+	return routes
 }
 
 // consolePort names the admin port where it has the data pages.
@@ -81,11 +98,11 @@ func (s *Server) dataPages(w http.ResponseWriter, r *http.Request) {
 	s.console.ServeHTTP(w, r)
 }
 
-func (s *Server) statusPage(w http.ResponseWriter, r *http.Request) {
+func (s *Server) statusPage(w http.ResponseWriter, r *http.Request, sight rights.Sight) {
 	w.Header().Set("Content-Type", "application/json")
 	out := json.NewEncoder(w)
 	out.SetIndent("", "  ")
-	_ = out.Encode(s.Report(r.Context())) // fails only if the client is gone
+	_ = out.Encode(sight.Status(s.Report(r.Context()))) // fails only if the client is gone
 }
 
 // profilePages serves at most maxProfiles requests at a time.

@@ -2,12 +2,15 @@ package server
 
 import (
 	"cmp"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/budget"
+	"github.com/ledgerkv/ledgerkv/internal/api/rights"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/serve/monitor"
 	"github.com/ledgerkv/ledgerkv/internal/serve/service"
@@ -35,10 +38,11 @@ const (
 type AdminAccess struct {
 	// Profiles applies to /debug/pprof/. It defaults to AccessOff, unless the port listens on loopback.
 	Profiles Access `json:"profiles,omitempty"`
-	// Metrics applies to /metrics. Where that needs an identity, the bearer token in
-	// $LEDGERKV_METRICS_TOKEN opens it too.
+	// Metrics applies to /metrics. Where that needs an identity, a user needs a right on all groups, as for
+	// Profiles. The bearer token in $LEDGERKV_METRICS_TOKEN opens it too.
 	Metrics Access `json:"metrics,omitempty"`
-	// Status applies to three pages: / (the cluster page), /cluster and /status.
+	// Status applies to three pages: / (the cluster page), /cluster and /status. Unless it is AccessOpen, they
+	// show a user only the groups on which it has a right.
 	Status Access `json:"status,omitempty"`
 	// Data applies to the console's pages under /console/, which show keys, values and messages.
 	// Data defaults to AccessOff. While the cluster has authentication
@@ -96,29 +100,51 @@ func (a AdminAccess) port() secure.Port {
 // that is moving to TLS still serves anyone at its client port, and its monitoring has yet to move.
 func (s *Server) secured() bool { return !s.opts.TLS.TakesPlain() || s.svc.HadUsers() }
 
-// check is a monitor.PageCheck for the pages of one setting. key is the setting's name in the
-// configuration.
-func (s *Server) check(r *http.Request, key string, access Access) (status int, refusal error) {
-	setting := " (admin_access." + key + " in the node's settings)"
+// check admits a caller to the pages of one setting, and returns what it may see there. key is the setting's name in
+// the configuration.
+func (s *Server) check(r *http.Request, key string, access Access) (_ rights.Sight, status int, refusal error) {
 	switch {
 	case access == AccessOff:
-		return http.StatusForbidden, errors.New("this page is disabled" + setting)
+		return rights.Sight{}, http.StatusForbidden, refusePages(key, "this page is disabled")
 	case access == AccessOpen, access == "" && !s.secured():
-		return http.StatusOK, nil
+		return rights.SeesAll(), http.StatusOK, nil
 	}
-	if _, err := s.identifyCaller(r); err != nil {
+	user, err := s.identifyCaller(r)
+	if err != nil {
 		reason := strings.ReplaceAll(err.Error(), "\n", "; ")
-		return http.StatusUnauthorized, errors.New("this page requires authentication: " + reason + setting)
+		return rights.Sight{}, http.StatusUnauthorized, refusePages(key, "this page requires authentication: "+reason)
 	}
-	return http.StatusOK, nil
+	who := rpc.Credentials{Name: user}
+	if s.opts.Identify != nil {
+		if _, err := s.svc.Identify(who); err != nil { // It is the program's own user, with no rights to go by.
+			return rights.SeesAll(), http.StatusOK, nil
+		}
+	}
+	return s.svc.Sight(who), http.StatusOK, nil
+}
+
+func refusePages(key, reason string) error {
+	return errors.New(reason + " (admin_access." + key + " in the node's settings)")
+}
+
+// checkUnfiltered is check for pages that name groups, streams and consumers to all whom they admit.
+func (s *Server) checkUnfiltered(r *http.Request, key string, access Access) (status int, refusal error) {
+	sight, status, refusal := s.check(r, key, access)
+	if refusal == nil && !sight.Details("") {
+		return http.StatusForbidden, refusePages(key, `this page needs a right on all groups, such as "read *"`)
+	}
+	return status, refusal
 }
 
 // checkStatus admits any user, as the client port does for the same report.
-func (s *Server) checkStatus(r *http.Request) (status int, refusal error) {
-	if s.certificateSuffices(r) {
-		return http.StatusOK, nil
+func (s *Server) checkStatus(r *http.Request) (_ rights.Sight, status int, refusal error) {
+	if !s.certificateSuffices(r) {
+		return s.check(r, "status", s.opts.AdminAccess.Status)
 	}
-	return s.check(r, "status", s.opts.AdminAccess.Status)
+	shown := r.TLS.VerifiedChains[0][0]
+	who := rpc.Credentials{Name: shown.Subject.CommonName}
+	who.Node = slices.Contains(shown.ExtKeyUsage, x509.ExtKeyUsageServerAuth)
+	return s.svc.Sight(who), http.StatusOK, nil
 }
 
 // certificateSuffices reports whether a request's certificate opens the status because the node can't check users.
@@ -136,8 +162,8 @@ func (s *Server) checkMetrics(r *http.Request) (status int, refusal error) {
 	if access != AccessOff && s.metricsToken.matches(r) {
 		return http.StatusOK, nil
 	}
-	status, refusal = s.check(r, "metrics", access)
-	if status == http.StatusUnauthorized {
+	status, refusal = s.checkUnfiltered(r, "metrics", access)
+	if refusal != nil && access != AccessOff {
 		refusal = fmt.Errorf("%w; a scraper can send the bearer token in the node's $%s", refusal, metricsTokenVariable)
 	}
 	return status, refusal
@@ -148,16 +174,16 @@ func (s *Server) checkProfiles(r *http.Request, onLoopback bool) (status int, re
 	if access == "" && !onLoopback {
 		access = AccessOff
 	}
-	return s.check(r, "profiles", access)
+	return s.checkUnfiltered(r, "profiles", access)
 }
 
-// seesReasons reports whether a health check may explain itself to a caller. The reasons name stores.
-func (s *Server) seesReasons(r *http.Request) bool {
+// probeSight returns the groups whose problems a health check may explain to a caller.
+func (s *Server) probeSight(r *http.Request) rights.Sight {
 	if !s.secured() {
-		return true
+		return rights.SeesAll()
 	}
-	_, refusal := s.checkStatus(r)
-	return refusal == nil
+	sight, _, _ := s.checkStatus(r) // A caller that is refused sees none.
+	return sight
 }
 
 // hasClusterSignIn reports whether viewers of the cluster page sign in as those of the console do.
@@ -168,21 +194,27 @@ func (s *Server) hasClusterSignIn() bool {
 // guard serves page only to the callers that check allows. key names the pages in the log.
 func (s *Server) guard(key string, check monitor.PageCheck, verb rpc.Verb, page http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		status, refusal := check(r)
-		if refusal == nil {
-			page(w, r)
+		if status, refusal := check(r); refusal != nil {
+			s.refuseCaller(w, r, key, verb, status, refusal)
 			return
 		}
-		if status == http.StatusUnauthorized {
-			s.svc.Warn(service.Caller{Port: monitor.Admin, Address: r.RemoteAddr}, service.Denied, key, refusal.Error())
-			if s.hasClusterSignIn() && s.console.OfferSignIn(w, r) {
-				s.countRefusal(verb, rpc.CodeDenied)
-				return
-			}
-			w.Header().Set("WWW-Authenticate", "Bearer")
-		}
-		s.refusePage(w, verb, status, refusal.Error())
+		page(w, r)
 	}
+}
+
+// refuseCaller answers a request that has failed the check of its page.
+func (s *Server) refuseCaller(
+	w http.ResponseWriter, r *http.Request, key string, verb rpc.Verb, status int, refusal error,
+) {
+	if status == http.StatusUnauthorized {
+		s.svc.Warn(service.Caller{Port: monitor.Admin, Address: r.RemoteAddr}, service.Denied, key, refusal.Error())
+		if s.hasClusterSignIn() && s.console.OfferSignIn(w, r) {
+			s.countRefusal(verb, rpc.CodeDenied)
+			return
+		}
+		w.Header().Set("WWW-Authenticate", "Bearer")
+	}
+	s.refusePage(w, verb, status, refusal.Error())
 }
 
 // identifyCaller is Options.Identify or its default, in which a token takes precedence over a

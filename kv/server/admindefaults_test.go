@@ -30,7 +30,7 @@ func TestTheFirstUserClosesTheAdminPages(t *testing.T) {
 	s.addUsers()
 	for _, page := range pages {
 		for given, status := range map[string]int{
-			"": 401, "Bearer ": 401, "Bearer wrong": 401, "alice-token": 401, "Bearer alice-token": 200,
+			"": 401, "Bearer ": 401, "Bearer wrong": 401, "alice-token": 401, "Bearer root-token": 200,
 		} {
 			s.header.Set("Authorization", given)
 			require.NotContains(t, s.get(status, page), "alice-token")

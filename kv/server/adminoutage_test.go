@@ -3,6 +3,7 @@ package server_test
 import (
 	"crypto/tls"
 	"errors"
+	"fmt"
 	"net"
 	"net/http"
 	"testing"
@@ -16,8 +17,11 @@ import (
 
 // withoutItsUsers returns the options of a node that must check users, and can't.
 func withoutItsUsers(id *secure.Identity) server.Options {
-	return server.Opening(server.Options{Logger: silent, TLS: id, RequireAuth: true,
-		Groups: []server.Group{{ID: 1, Name: "tenant-acme", Err: errors.New("damaged")}}})
+	return server.Opening(server.Options{Logger: silent, TLS: id, RequireAuth: true, Users: "users-store",
+		Groups: []server.Group{
+			{ID: 1, Name: "users-store", Err: errors.New("damaged")},
+			{ID: 2, Name: "tenant-acme", Err: errors.New("damaged")},
+		}})
 }
 
 func TestACertificateOpensTheStatusWhileUsersCannotBeChecked(t *testing.T) {
@@ -25,9 +29,17 @@ func TestACertificateOpensTheStatusWhileUsersCannotBeChecked(t *testing.T) {
 	a := newAuthority(t)
 	opts := withoutItsUsers(a.node("n1"))
 	at := "https://" + adminPort(t, opts)
+	asNode := &http.Client{Transport: &http.Transport{TLSClientConfig: a.node("n2").ClientConfig()}}
+	defer asNode.CloseIdleConnections()
 	for _, path := range append([]string{"/readyz", "/healthz"}, statusPages...) {
 		_, body := get(t, a.visitor("operator"), at+path, "")
-		require.Contains(t, body, "tenant-acme", path)
+		require.Contains(t, body, "users-store", path)
+		require.Contains(t, body, "damaged", path)
+		require.NotContains(t, body, "tenant-acme", "the certificate may be a tenant's")
+		for _, trusted := range []*http.Client{a.visitor("cluster-secret"), asNode} {
+			_, body = get(t, trusted, at+path, "")
+			require.Contains(t, body, "tenant-acme", path)
+		}
 		_, body = get(t, a.visitor(""), at+path, "any-token")
 		require.NotContains(t, body, "tenant-acme", path)
 	}
@@ -43,7 +55,8 @@ func TestACertificateOpensTheStatusWhileUsersCannotBeChecked(t *testing.T) {
 
 func TestAStrangerGetsNoStatusWhileUsersCannotBeChecked(t *testing.T) {
 	t.Parallel()
-	config := newAuthority(t).node("n1").ClientConfig()
+	a := newAuthority(t)
+	config := a.node("n1").ClientConfig()
 	id, err := secure.Load(secure.Options{Config: config, OpenToClients: true})
 	require.NoError(t, err)
 	s, err := server.New(withoutItsUsers(id))
@@ -56,13 +69,19 @@ func TestAStrangerGetsNoStatusWhileUsersCannotBeChecked(t *testing.T) {
 
 	stranger, err := secure.Load(secure.Options{Config: &tls.Config{RootCAs: config.RootCAs}})
 	require.NoError(t, err)
+	var status rpc.NodeStatus
 	askStatus := func(opts rpc.ConnOptions) error {
 		conn, err := rpc.Dial(t.Context(), l.Addr().String(), opts)
 		require.NoError(t, err)
 		defer conn.Close()
-		return conn.Call(t.Context(), "", rpc.VerbStatus, &rpc.Empty{}, &rpc.NodeStatus{})
+		return conn.Call(t.Context(), "", rpc.VerbStatus, &rpc.Empty{}, &status)
 	}
 	require.NoError(t, askStatus(rpc.ConnOptions{Dial: id.Dial}))
+	require.Len(t, status.Groups, 2)
+	tenant, err := secure.Load(secure.Options{Config: a.visitor("acme").Transport.(*http.Transport).TLSClientConfig})
+	require.NoError(t, err)
+	require.NoError(t, askStatus(rpc.ConnOptions{Dial: tenant.Dial}))
+	require.NotContains(t, fmt.Sprint(status), "tenant-acme")
 	for _, token := range []string{"", "any-token"} {
 		err := askStatus(rpc.ConnOptions{Dial: stranger.Dial, Token: token})
 		require.ErrorContains(t, err, "needs the secret or a client certificate")

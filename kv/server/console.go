@@ -22,7 +22,7 @@ func (s *Server) newConsole() console.Handler {
 	}
 	opts.Groups = s.consoleGroups
 	opts.Admins = s.adminAddresses
-	opts.Locate = func(ctx context.Context, group string) error { return s.locate(ctx, group, 0) }
+	opts.Locate = func(ctx context.Context, group string) error { return s.locate(ctx, group, 0, false) }
 	self := s.opts.member(s.opts.id)
 	opts.Hosts = site.HostsOf(self.Admin, self.Client, self.Peer)
 	opts.Data = access.showsData()

@@ -4,10 +4,8 @@ import (
 	"context"
 	"errors"
 	"net"
-	"net/http"
 	"slices"
 
-	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/serve/service"
 	"github.com/ledgerkv/ledgerkv/kv/server/internal/console"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -49,16 +47,6 @@ func (s *Server) consoleGroups() (groups []console.Group) {
 		}
 	}
 	return groups
-}
-
-// viewerSees returns a function that reports whether the cluster page shows a group to a request's viewer.
-func (s *Server) viewerSees(r *http.Request) func(group string) bool {
-	// These viewers need not be known users of the cluster, and so have no rights to go by.
-	if s.opts.AdminAccess.Status == AccessOpen || s.opts.Identify != nil || s.certificateSuffices(r) {
-		return func(string) bool { return true }
-	}
-	user, _ := s.identifyCaller(r) // Without a name, the viewer sees groups only while there are no users.
-	return s.svc.Sees(rpc.Credentials{Name: user})
 }
 
 // adminAddresses returns the addresses of the nodes' admin ports, as far as they are configured or reported.

@@ -2,7 +2,9 @@ package server
 
 import (
 	"context"
+	"maps"
 	"net"
+	"slices"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
@@ -24,6 +26,17 @@ func DialWith(s *Server, dial func(context.Context, string) (net.Conn, error)) {
 	opts.Dial = dial
 	s.overview.Close()
 	s.overview = overview.New(opts)
+}
+
+// AdminPatterns returns the patterns of all pages of the admin port.
+func AdminPatterns(s *Server) []string { return slices.Sorted(maps.Keys(s.adminRoutes(nil))) }
+
+// ArgsOf returns the zero arguments of a verb.
+func ArgsOf(verb rpc.Verb) rpc.Message {
+	if verbs[verb].args == nil {
+		return &rpc.Empty{}
+	}
+	return verbs[verb].args()
 }
 
 // Translate is what the server makes of an error.

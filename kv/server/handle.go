@@ -57,7 +57,7 @@ func (h handler) Handle(ctx context.Context, call *rpc.Call) (rpc.Message, error
 		return h.call(ctx, r, g, call, args)
 	})
 	if errors.Is(err, service.ErrAbsent) {
-		err = h.locate(ctx, r.Group, r.GroupID)
+		err = h.locate(ctx, r.Group, r.GroupID, h.svc.Sight(r.Who).Names(""))
 		err = cmp.Or(call.CheckLineage(), err)
 	}
 	if err != nil {
@@ -297,7 +297,7 @@ func (h handler) call(
 	case *rpc.ChangeAccessArgs:
 		return h.changeAccess(ctx, r, g, a)
 	case nil: // rpc.VerbStatus
-		return new(rpc.NodeStatus(h.Report(ctx))), nil
+		return h.statusFor(ctx, r.Who), nil
 	}
 	return h.inspect(ctx, r, g, args)
 }

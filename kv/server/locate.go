@@ -19,9 +19,10 @@ const maxListedGroups = 20
 
 // locate answers a request for a group that is not on this node. id may be 0. Clients give up on a group that does
 // not exist, so that answer needs the catalog's quorum: the group may be too new for this node to know.
-func (s *Server) locate(ctx context.Context, name string, id node.GroupID) error {
+// With suggests, it names this node's groups.
+func (s *Server) locate(ctx context.Context, name string, id node.GroupID, suggests bool) error {
 	if s.opts.host == nil || name == "" {
-		return s.noSuchGroup(name, id)
+		return s.noSuchGroup(name, id, suggests)
 	}
 	if answer := s.redirect(name, id); answer != nil {
 		return answer
@@ -35,7 +36,7 @@ func (s *Server) locate(ctx context.Context, name string, id node.GroupID) error
 	if err != nil {
 		return err
 	}
-	return cmp.Or(s.redirect(name, id), s.noSuchGroup(name, id))
+	return cmp.Or(s.redirect(name, id), s.noSuchGroup(name, id, suggests))
 }
 
 // redirect sends the client to a voter of a group that is on other nodes, or returns nil if it knows no such
@@ -68,10 +69,15 @@ func (s *Server) redirect(name string, id node.GroupID) error {
 	return &rpc.Error{Code: rpc.CodeNotLeader, Message: where, Leader: string(peers[rand.IntN(len(peers))].ID)}
 }
 
-func (s *Server) noSuchGroup(name string, id node.GroupID) error {
-	problem := fmt.Sprintf("expected one of %s, found %q", s.groups.Load().suggestions(), name)
-	if id != 0 {
-		problem = fmt.Sprintf("%q with the ID %d was dropped; a new group of that name needs a new client", name, id)
+func (s *Server) noSuchGroup(name string, id node.GroupID, suggests bool) error {
+	var problem string
+	switch {
+	case id != 0:
+		problem = fmt.Sprintf("%.256q with the ID %d was dropped; a new group of that name needs a new client", name, id)
+	case suggests:
+		problem = fmt.Sprintf("expected one of %s, found %.256q", s.groups.Load().suggestions(), name)
+	default:
+		problem = fmt.Sprintf("expected a group that exists, found %.256q", name)
 	}
 	return &rpc.Error{Code: rpc.CodeNotFound, Field: rpc.FieldGroup, Problem: problem}
 }

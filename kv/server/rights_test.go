@@ -197,7 +197,7 @@ func TestACertificateOfARemovedUser(t *testing.T) {
 		require.Equal(t, http.StatusOK, get(), "there are no users yet")
 		_, err = store.ChangeAccess(c.context(), 0,
 			access.SetUser(access.User{Name: "root", Roles: []string{access.AdminRole}}),
-			access.SetUser(access.User{Name: "alice"}))
+			access.SetUser(access.User{Name: "alice", Roles: []string{access.AdminRole}}))
 		require.NoError(t, err)
 		require.Equal(t, http.StatusOK, get())
 		_, err = store.ChangeAccess(c.context(), 0, access.RemoveUser("alice"))

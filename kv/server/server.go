@@ -125,7 +125,7 @@ func (s *Server) overviewOptions() overview.Options {
 	return overview.Options{
 		Cluster: s.opts.Cluster, Node: string(s.opts.id), Members: s.overviewMembers, Status: s.Report,
 		Tables: s.tables, TLS: s.opts.TLS, Console: s.opts.AdminAccess.showsData(),
-		Allowance: s.distanceAllowance, Pass: s.passFor, Sees: s.viewerSees,
+		Allowance: s.distanceAllowance, Pass: s.passFor,
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/diagnosis"
+	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/serve/monitor"
 	"github.com/ledgerkv/ledgerkv/internal/store/clusterinfo"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
@@ -67,6 +68,18 @@ func (s *Server) Report(ctx context.Context) model.NodeStatus {
 		out.Groups = append(out.Groups, st)
 	}
 	return out
+}
+
+// statusFor returns the part of the status that a client may see.
+func (s *Server) statusFor(ctx context.Context, who rpc.Credentials) *rpc.NodeStatus {
+	whole := s.Report(ctx)
+	status := s.svc.Sight(who).Status(whole)
+	if len(status.Groups) == 0 && len(whole.Groups) > 0 {
+		// Clients find the other nodes in a group's members. They also take a cluster without a leader for gone, and
+		// would leave it for a trial restore. So they get a group without a name.
+		status.Groups = []model.GroupStatus{{Leader: whole.Groups[0].Leader, Members: whole.Groups[0].Members}}
+	}
+	return (*rpc.NodeStatus)(&status)
 }
 
 // groupStatus returns as much of a replica's status as is known, even if it has stopped or stalled.

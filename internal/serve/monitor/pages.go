@@ -14,6 +14,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 	dto "github.com/prometheus/client_model/go"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/rights"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 )
 
@@ -22,24 +23,24 @@ var Probes = map[string]Level{"/readyz": Unready, "/healthz": Unhealthy, "/livez
 
 // Handler serves the probes and /metrics. Its requests count as those of the admin port.
 func (m *Monitor) Handler() http.Handler {
-	return m.HandlerFor(func(*http.Request) bool { return true })
+	return m.HandlerFor(func(*http.Request) rights.Sight { return rights.SeesAll() })
 }
 
-// HandlerFor is like Handler, but its probes give their reasons, which name groups, only to the
-// requests that seesReasons accepts. Others get the problems' codes. It is not called while all is well.
-func (m *Monitor) HandlerFor(seesReasons func(*http.Request) bool) http.Handler {
+// HandlerFor is like Handler, but its probes give their reasons, which name groups, only as far as
+// sightOf allows, and otherwise the problems' codes. It is not called while all is well.
+func (m *Monitor) HandlerFor(sightOf func(*http.Request) rights.Sight) http.Handler {
 	m.Expose()
 	mux := http.NewServeMux()
 	for path, level := range Probes {
 		mux.HandleFunc("GET "+path, func(w http.ResponseWriter, r *http.Request) {
 			if level == Unready && ExcludesLeader(r) {
 				problems := m.Unreadable()
-				if len(problems) > 0 && !seesReasons(r) {
+				if len(problems) > 0 && !sightOf(r).Details("") {
 					problems = []string{"the node serves no local reads"}
 				}
 				m.answerProbe(w, problems, nil)
 			} else {
-				m.probe(w, level, sync.OnceValue(func() bool { return seesReasons(r) }))
+				m.probe(w, level, sync.OnceValue(func() rights.Sight { return sightOf(r) }))
 			}
 		})
 	}
@@ -58,9 +59,9 @@ func (m *Monitor) HandlerFor(seesReasons func(*http.Request) bool) http.Handler 
 }
 
 // probe answers 503 with the findings that fail the level, or else 200. /readyz adds the warnings.
-func (m *Monitor) probe(w http.ResponseWriter, level Level, withReasons func() bool) {
+func (m *Monitor) probe(w http.ResponseWriter, level Level, sight func() rights.Sight) {
 	add := func(lines []string, f *Finding) []string {
-		if withReasons() {
+		if sight().Details(f.Group) {
 			return append(lines, f.String())
 		}
 		if code := cmp.Or(f.detail.Code, f.code); !slices.Contains(lines, code) {

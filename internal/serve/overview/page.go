@@ -7,6 +7,7 @@ import (
 	"html/template"
 	"net/http"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/rights"
 	"github.com/ledgerkv/ledgerkv/internal/serve/web"
 )
 
@@ -18,14 +19,12 @@ var page = template.Must(web.Templates().New("page").Funcs(template.FuncMap{
 	"cell": cellText, "isNumber": isNumber, "names": namesText,
 }).Parse(pageText))
 
-// ServeHTTP serves the cluster page. With the query parameter "all", the page adds a table of all
+// ServePage serves the cluster page. With the query parameter "all", the page adds a table of all
 // replicas and does not shorten long lists. With "part=main", the response has only the page's main
 // content.
-func (w *Watcher) ServeHTTP(out http.ResponseWriter, r *http.Request) {
+func (w *Watcher) ServePage(out http.ResponseWriter, r *http.Request, sight rights.Sight) {
 	c := w.Look(r.Context())
-	if w.opts.Sees != nil {
-		c.limitTo(w.opts.Sees(r))
-	}
+	c.limitTo(sight)
 	v := newView(c, r.URL.Query().Has("all"))
 	v.Frame = web.NewFrame("cluster", w.opts.Console)
 	var b bytes.Buffer
@@ -42,8 +41,10 @@ func (w *Watcher) ServeHTTP(out http.ResponseWriter, r *http.Request) {
 }
 
 // ServeJSON serves the cluster's state as JSON.
-func (w *Watcher) ServeJSON(out http.ResponseWriter, r *http.Request) {
-	b, err := json.MarshalIndent(w.Look(r.Context()), "", "  ")
+func (w *Watcher) ServeJSON(out http.ResponseWriter, r *http.Request, sight rights.Sight) {
+	c := w.Look(r.Context())
+	c.limitTo(sight)
+	b, err := json.MarshalIndent(c, "", "  ")
 	if err != nil {
 		http.Error(out, err.Error(), http.StatusInternalServerError)
 		return

@@ -1,30 +1,31 @@
 package overview
 
-import "slices"
+import (
+	"slices"
 
-// limitTo removes from the cluster page the groups that sees does not accept. The problems keep their codes,
-// severities and nodes, so that all viewers agree on the cluster's health.
-func (c *Cluster) limitTo(sees func(group string) bool) {
-	if sees("") {
+	"github.com/ledgerkv/ledgerkv/internal/api/rights"
+	"github.com/ledgerkv/ledgerkv/kv/model"
+)
+
+// limitTo removes what a viewer may not see.
+func (c *Cluster) limitTo(sight rights.Sight) {
+	if sight.Details("") {
 		return
 	}
 	c.Tables = nil // A program's tables can name any group.
-	c.Groups = slices.DeleteFunc(c.Groups, func(g Group) bool { return !sees(g.Name) })
+	c.Groups = slices.DeleteFunc(c.Groups, func(g Group) bool { return !sight.Names(g.Name) })
 	leads := map[string]int{}
 	for _, g := range c.Groups {
 		leads[g.Leader]++
 	}
 	for i := range c.Nodes {
-		c.Nodes[i].Leads = leads[c.Nodes[i].ID]
+		n := &c.Nodes[i]
+		n.Leads = leads[n.ID]
+		n.Status = sight.Status(n.Status)
 	}
 	for i := range c.Problems {
 		p := &c.Problems[i]
-		all := len(p.Groups)
-		p.Groups = slices.DeleteFunc(p.Groups, func(name string) bool { return !sees(name) })
-		// Free text can name any group, even a dropped one. So it stays only if it is about the viewer's groups.
-		if all == 0 || len(p.Groups) < all {
-			p.Text = "the details need a right on all groups"
-			p.Next = "ask an administrator"
-		}
+		seen := sight.Problem(model.Problem{Groups: p.Groups, Cause: p.Text, Next: p.Next})
+		p.Groups, p.Text, p.Next = seen.Groups, seen.Cause, seen.Next
 	}
 }

@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/ledgerkv/ledgerkv/internal/api/rights"
 )
 
 func TestNoTextNamesAGroupWithoutARight(t *testing.T) {
@@ -16,14 +18,16 @@ func TestNoTextNamesAGroupWithoutARight(t *testing.T) {
 		Tables: []Table{{Title: text}},
 		Problems: []Problem{
 			{Severity: SeverityProblem, Text: text, Next: text},
-			{Severity: SeverityProblem, Groups: []string{"theirs", "mine"}, Text: text, Next: text},
+			{Severity: SeverityProblem, Groups: []string{"theirs"}, Text: text, Next: text},
+			{Severity: SeverityProblem, Groups: []string{"theirs", "mine"}, Text: "knows no leader"},
 			{Severity: SeverityProblem, Groups: []string{"mine"}, Text: "mine is broken"},
 		},
 	}
-	c.limitTo(func(group string) bool { return group == "mine" })
+	c.limitTo(rights.SightOf(nil, "mine"))
 	page := pageOf(t, c)
 	require.NotContains(t, page, "theirs")
 	require.Contains(t, page, "mine is broken")
-	require.Contains(t, page, "3 problems")
+	require.Contains(t, page, "knows no leader")
+	require.Contains(t, page, "4 problems")
 	require.Contains(t, page, "1 of 1")
 }

@@ -3,7 +3,6 @@ package overview
 import (
 	"context"
 	"net"
-	"net/http"
 	"sync"
 	"time"
 
@@ -54,9 +53,6 @@ type Options struct {
 	Status func(ctx context.Context) model.NodeStatus
 	// Tables returns additional tables to show on the cluster page. It may be nil.
 	Tables func(ctx context.Context) []Table
-	// Sees returns a function that reports whether the cluster page shows a group to a request's viewer, or all
-	// groups for "". If Sees is nil, the page shows all groups.
-	Sees func(*http.Request) func(group string) bool
 	// TLS secures the connections to the other nodes. If TLS is nil, the connections are unencrypted.
 	TLS *secure.Identity
 	// Pass returns the token that another node has given to this one, or "". It must not block, and may be nil.

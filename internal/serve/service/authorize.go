@@ -40,7 +40,7 @@ func (s *Service) authorize(ctx context.Context, r *Request, g Group) error {
 		}
 		if denied != nil {
 			if problem := s.opts.Monitor.GroupProblem(users.Name); denied.Code == rpc.CodeUnavailable && problem != nil {
-				denied.Message += ": " + problem.String()
+				denied.Message += ": the users' store " + problem.Text // The caller is unknown, so it gets no name.
 			}
 			return denied
 		}

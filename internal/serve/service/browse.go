@@ -96,9 +96,26 @@ func (s *Service) Has(who rpc.Credentials, right access.Right) func(group string
 	return func(string) bool { return open }
 }
 
-// Sees is Has for any right. The console names a group only to those who see it.
-func (s *Service) Sees(who rpc.Credentials) func(group string) bool {
-	return s.Has(who, ^access.Right(0))
+// secretUser is the name in the certificate of a client that has the cluster's secret.
+const secretUser = "cluster-secret"
+
+// Sight returns which groups an answer may tell a caller about. Like Has, it authorizes no request.
+func (s *Service) Sight(who rpc.Credentials) rights.Sight {
+	if who.Embedded || who.Node || !s.HadUsers() {
+		return rights.SeesAll()
+	}
+	if !s.MissesUsers() {
+		if user := s.userOf(who); user != nil {
+			return rights.SightOf(user, s.opts.Users)
+		}
+		return rights.Sight{}
+	}
+	// This state follows every restart, and any certificate may be a tenant's. But the secret can issue every
+	// identity, and without TLS the peer port tells anyone more.
+	if who.Name == secretUser || !s.opts.TLS {
+		return rights.SeesAll()
+	}
+	return rights.SightOf(nil, s.opts.Users)
 }
 
 // leaseCandidates is how many leases a tenant's listing selects in one pass over all leases.

@@ -6,6 +6,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/api/rights"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
+	"github.com/ledgerkv/ledgerkv/internal/serve/monitor"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/access"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -75,6 +76,9 @@ func (r *Request) Decide(k Known) (reach bool, denied *rpc.Error) {
 		return false, nil
 	}
 	r.user, denied = rights.Check(k.State, r.Who, r.Group, r.Needs())
+	if r.probesGroup(denied) {
+		denied = rights.Denied("the user %s has no right on the group %.256q", r.user.Name, r.Group)
+	}
 	if denied != nil && !k.Newest { // a user or a right may be so new that this node has not heard of it
 		return true, nil
 	}
@@ -82,6 +86,20 @@ func (r *Request) Decide(k Known) (reach bool, denied *rpc.Error) {
 		return r.allowed == 0 || !r.Writes(), nil // other writes are checked where they are applied
 	}
 	return false, denied
+}
+
+// probesGroup reports whether the answer would tell a user about a group on which it has no right, if only that it
+// exists. denied is the result of checking the request's needs.
+func (r *Request) probesGroup(denied *rpc.Error) bool {
+	switch {
+	case r.user == nil, r.Invalid != nil, r.Group == "", r.Op == OpStatus:
+		return false
+	case r.Port == monitor.Etcd: // The port chooses the group, and etcd lets any user list the members.
+		return false
+	case denied != nil && r.Op != OpLogGet && r.Op != OpLogFollow: // Only their needs depend on the group's kind.
+		return false
+	}
+	return !r.user.Has(^access.Right(0), r.Group)
 }
 
 // trustsNoUsers reports whether a state without users is recent enough to allow the request.

@@ -317,7 +317,7 @@ func (v *visit) fail(w http.ResponseWriter, err error) {
 		return
 	}
 	e := errcode.Wire(err)
-	if e.Code == rpc.CodeDenied && v.Group != "" && !v.c.Service.Sees(v.caller.Who)(v.Group) {
+	if e.Code == rpc.CodeDenied && v.Group != "" && !v.c.Service.Sight(v.caller.Who).Names(v.Group) {
 		// The service names the missing right, which would tell whether there is such a store.
 		e = rights.Denied("you have no right on %.256q", v.Group)
 	}

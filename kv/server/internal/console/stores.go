@@ -25,8 +25,8 @@ type namedLink struct{ Name, Address string }
 
 // groups returns the logs or the stores on which the viewer has a right, sorted by name.
 func (v *visit) groups(logs bool) []Group {
-	sees := v.c.Service.Sees(v.caller.Who)
-	groups := slices.DeleteFunc(v.c.Groups(), func(g Group) bool { return g.Log != logs || !sees(g.Name) })
+	sight := v.c.Service.Sight(v.caller.Who)
+	groups := slices.DeleteFunc(v.c.Groups(), func(g Group) bool { return g.Log != logs || !sight.Names(g.Name) })
 	slices.SortFunc(groups, func(a, b Group) int { return cmp.Compare(a.Name, b.Name) })
 	return groups
 }
@@ -43,7 +43,7 @@ func (v *visit) chooseStore() {
 		}
 	case len(v.Stores) > 0:
 		v.Group = v.firstStore()
-	case v.c.Service.Sees(v.caller.Who)(""):
+	case v.c.Service.Sight(v.caller.Who).Names(""):
 		v.invalid = errNotFound("this node knows no key-value store")
 	default:
 		v.invalid = rights.Denied("you have no right on any store")
