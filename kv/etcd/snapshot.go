@@ -11,6 +11,8 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/backup"
 	"github.com/ledgerkv/ledgerkv/internal/offline/replay"
@@ -23,12 +25,17 @@ import (
 // snapshotPart is the number of snapshot bytes in one response.
 const snapshotPart = 64 << 10
 
+var errSnapshotOfStreams = status.Error(codes.FailedPrecondition,
+	`etcdserver: the store has streams, whose messages and jobs a snapshot can't hold: back up everything with `+
+		`"ledgerkv backup create", or only the keys with "ledgerkv backup --keys-only"; `+
+		`if the majority is lost, "ledgerkv recover" keeps the streams`)
+
 // Snapshot sends a backup of the store in the format that "ledgerkv restore" reads. As etcd's
 // clients expect, it is sealed: padded to whole blocks, and followed by its SHA-256. It is buffered
 // in a temporary file, because its length is sent first, and a slow client must not outlast the
 // store's history.
 //
-// It leaves out streams, which etcd's clients can't reach.
+// It fails if the store has streams: the file can't hold their jobs, and a script sees only the exit status.
 //
 // A member without a leader sends its own data, as etcd does. That file is marked as such.
 func (m *maintenance) Snapshot(_ *pb.SnapshotRequest, stream pb.Maintenance_SnapshotServer) error {
@@ -50,10 +57,14 @@ func (m *maintenance) Snapshot(_ *pb.SnapshotRequest, stream pb.Maintenance_Snap
 				return fmt.Errorf("creating a temporary file for the snapshot: %w", err)
 			}
 			_ = os.Remove(file.Name()) // Unix keeps it until it is closed
-			return write(ctx, file)
+			err = write(ctx, file)
+			if errors.Is(err, backup.ErrStreams) {
+				return errSnapshotOfStreams
+			}
+			return err
 		})
 	}
-	err := save(&kv.Linearizable, m.store.BackupKeys)
+	err := save(&kv.Linearizable, m.store.Backup)
 	if errors.Is(err, rpctypes.ErrGRPCNoLeader) && !requiresLeader(stream.Context()) && m.isSurvivor() {
 		err = save(nil, m.backUpSurvivor)
 	}
@@ -93,11 +104,11 @@ func (m *maintenance) backUpSurvivor(ctx context.Context, out io.Writer) error {
 	if err := store.Run(ctx, func(*ledger.Record) bool { return false }); err != nil {
 		return err
 	}
-	all, streams, err := replay.WriteBackup(ctx, store.Machine, out, true)
+	all, _, err := replay.WriteBackup(ctx, store.Machine, out, false)
 	if err == nil {
 		m.opts.Logger.Warn("an etcd snapshot was taken without a majority; it may lack acknowledged writes, "+
 			`and have some that were never committed; see docs/operations/recovery.md, "The majority is lost"`,
-			"revision", all.Revision, "streams_omitted", streams)
+			"revision", all.Revision)
 	}
 	return err
 }

@@ -12,6 +12,8 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"github.com/ledgerkv/ledgerkv/internal/harness/behind"
 	"github.com/ledgerkv/ledgerkv/kv"
@@ -40,8 +42,6 @@ func TestSurvivorSavesASnapshotOfItsWholeLog(t *testing.T) {
 		require.NoError(t, err)
 		_, err = c.Store(0).PutWith(ctx, []byte("last"), []byte("1"), kv.PutOptions{Lease: lease})
 		require.NoError(t, err)
-		_, err = c.Store(0).Stream("jobs").Append(ctx, []byte("left out, which fails no snapshot"))
-		require.NoError(t, err)
 		time.Sleep(time.Second)
 		for i := range 3 {
 			c.Crash(i)
@@ -66,6 +66,30 @@ func TestSurvivorSavesASnapshotOfItsWholeLog(t *testing.T) {
 		file, err = saveSnapshot(ctx, conn)
 		require.NoError(t, err)
 		require.NotContains(t, string(file), "without_majority")
-		require.Contains(t, string(file), `"streams_omitted": true`)
+	})
+}
+
+// It is not parallel, because a process replays one log at a time.
+func TestASnapshotOfAStoreWithStreamsFails(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, c := t.Context(), behind.Start(t, 0)
+		_, err := c.Store(0).Stream("jobs").Append(ctx, []byte("unfinished"))
+		require.NoError(t, err)
+		time.Sleep(time.Second)
+		for i := range 3 {
+			c.Crash(i)
+		}
+		c.Restart(0)
+		_, conn := serveFirst(t, c)
+		refused := func(when string) {
+			file, err := saveSnapshot(ctx, conn)
+			require.Equal(t, codes.FailedPrecondition, status.Code(err), "%s: %v", when, err)
+			require.ErrorContains(t, err, "ledgerkv backup create")
+			require.Empty(t, file)
+		}
+		refused("without a majority")
+		c.Restart(1)
+		c.Leader()
+		refused("with a leader")
 	})
 }
