@@ -29,7 +29,7 @@ Each takes a list of the root and that ConfigMap, and returns an annotation for 
 {{/* Returns voters, and fails unless every pod that may vote now could still run. */}}
 {{- define "ledgerkv.voters" -}}
 {{- $voters := (first .).Values.voters | int -}}
-{{- $replicas := (first .).Values.replicas | int -}}
+{{- $replicas := include "ledgerkv.replicas" (first .) | int -}}
 {{- $before := last . | dig "metadata" "annotations" "members" (last . | dig "data" dict | len) | int -}}
 {{- if lt $replicas $voters -}}
   {{- fail (printf "replicas is %d, and cannot be less than voters (%d)" $replicas $voters) -}}
@@ -53,7 +53,7 @@ Each takes a list of the root and that ConfigMap, and returns an annotation for 
 {{- else if or $r.time $r.args -}}
   {{- fail "recovery has settings but no action; to start the cluster, set recovery.time= and recovery.args=null" -}}
 {{- else if and $before (ne $before "stop") -}}
-  {{- range $i := int $root.Values.replicas | until -}}
+  {{- range $i := include "ledgerkv.replicas" $root | int | until -}}
     {{- $pod := printf "%s-%d" $name $i -}}
     {{- if and (ne $pod $before) (lookup "v1" "PersistentVolumeClaim" $root.Release.Namespace (print "data-" $pod)) -}}
       {{- fail (printf "the claim data-%s still belongs to the old cluster; if the Job succeeded, delete every claim but data-%s; otherwise go back to recovery.action=stop" $pod $before) -}}

@@ -15,7 +15,7 @@ A revision has only one hook, because Helm would leave the earlier ones behind i
 {{- define "ledgerkv.rollbackGuard" -}}
 {{- $root := first . -}}
 {{- $members := last . | int -}}
-{{- $replicas := int $root.Values.replicas -}}
+{{- $replicas := include "ledgerkv.replicas" $root | int -}}
 {{- $format := print (include "ledgerkv.name" $root) "-rollback-to-%d-%s-could-lose-the-majority" -}}
 {{- $ifPlain := "-or-open-the-cluster" -}}
 {{- $plain := print $format $ifPlain -}}

@@ -39,7 +39,7 @@ resources:
 {{- $size := .Values.storage.size -}}
 {{- $bytes := include "ledgerkv.bytes" $size | int64 -}}
 {{- $small := list -}}
-{{- range until (int .Values.replicas) -}}
+{{- range until (include "ledgerkv.replicas" . | int) -}}
   {{- with lookup "v1" "PersistentVolumeClaim" $.Release.Namespace (printf "data-%s-%d" $name .) -}}
     {{- if lt (dig "spec" "resources" "requests" "storage" $size . | include "ledgerkv.bytes" | int64) $bytes -}}
       {{- $small = append $small .metadata.name -}}

@@ -1,7 +1,7 @@
 {{- /* Without voters each pod has its own file, so scaling restarts no pod. */ -}}
 {{- $name := include "ledgerkv.name" . -}}
 {{- $domain := include "ledgerkv.domain" . -}}
-{{- $replicas := int .Values.replicas -}}
+{{- $replicas := include "ledgerkv.replicas" . | int -}}
 {{- $initial := int .Values.initialReplicas -}}
 {{- $previous := lookup "v1" "ConfigMap" .Release.Namespace $name -}}
 {{- include "ledgerkv.checkSecurity" (list . $previous) -}}
@@ -36,6 +36,8 @@ metadata:
   labels: {{- include "ledgerkv.labels" . | nindent 4 }}
   annotations:
     initial-replicas: {{ $hasPeers | ternary $initial 0 | quote }}
+    replicas: {{ int .Values.replicas | quote }}
+    pods: {{ quote $replicas }}
     members: {{ quote $mayVote }}
     recovery: {{ include "ledgerkv.recovery" (list . $previous) | quote }}
 data:

@@ -6,7 +6,7 @@ node can repeat it, and the cluster cannot run with the value left set.
 {{- $r := .Values.recovery -}}
 {{- $name := include "ledgerkv.name" . -}}
 {{- $pod := printf "%s-%d" $name (int $r.pod) -}}
-{{- if ge (int $r.pod) (int .Values.replicas) }}{{ fail "recovery.pod must be less than replicas" }}{{ end -}}
+{{- if ge (int $r.pod) (include "ledgerkv.replicas" . | int) }}{{ fail "recovery.pod must be less than replicas" }}{{ end -}}
 {{- if not .Values.clusterID -}}
 {{- fail "set clusterID to the lost cluster's ID, which \"ledgerkv status\" and \"ledgerkv backup list\" show, so that the other pods cannot found an empty cluster" -}}
 {{- end -}}

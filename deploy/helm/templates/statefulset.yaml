@@ -10,7 +10,7 @@ metadata:
   labels: {{- include "ledgerkv.labels" . | nindent 4 }}
 spec:
   serviceName: {{ $name }}-nodes
-  replicas: {{ empty (.Values.recovery).action | ternary .Values.replicas 0 }}
+  replicas: {{ empty (.Values.recovery).action | ternary (include "ledgerkv.replicas" .) 0 }}
   podManagementPolicy: Parallel    # after a power cut, no node becomes ready without others
   updateStrategy: {type: {{ .Values.updateStrategy }}}
   selector:

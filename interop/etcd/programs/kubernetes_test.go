@@ -145,7 +145,7 @@ func TestKubernetesWithHelm(t *testing.T) {
 		"--controllers=statefulset,serviceaccount,garbagecollector", "--leader-elect=false", "--secure-port=0")
 	for name, test := range map[string]func(*testing.T, *release){
 		"storage": growsVolumes, "rollback": guardsRollbacks, "voters": guardsRollbacksWithVoters,
-		"manifest": admitsThePlainManifest, "secret": movesToASecret,
+		"manifest": admitsThePlainManifest, "secret": movesToASecret, "scaled": keepsItsScale,
 	} {
 		t.Run(name, func(t *testing.T) { test(t, newRelease(t, api, name)) })
 	}
@@ -207,6 +207,50 @@ func guardsRollbacksWithVoters(t *testing.T, r *release) {
 	r.refusesRollback("2")
 	r.helm("rollback", "3")
 	require.Equal(t, 3, r.get(r.statefulSet()).Spec.Replicas)
+}
+
+// scale sends the request of "kubectl scale".
+func (r *release) scale(replicas int) {
+	r.t.Helper()
+	r.api.must(r.t, http.MethodPatch, r.statefulSet()+"/scale?fieldManager=kubectl",
+		fmt.Sprintf(`{"spec": {"replicas": %d}}`, replicas))
+}
+
+func keepsItsScale(t *testing.T, r *release) {
+	replicas := func() int { return r.get(r.statefulSet()).Spec.Replicas }
+	r.helm("install", chart, "--set=image.tag=a,voters=3,clusterSecretName=s,updateStrategy=OnDelete")
+	r.scale(5)
+	pod, claim := r.pod(4), r.core("persistentvolumeclaims/data-ledgerkv-4")
+	volume := r.get(claim)
+	require.Contains(t, r.upgrade("image.tag=b"), "keeps the 5 pods")
+	require.Equal(t, 5, replicas())
+	require.Equal(t, pod.Metadata.UID, r.pod(4).Metadata.UID)
+
+	r.upgrade("recovery.action=stop")
+	require.Zero(t, replicas())
+	r.await(r.core("pods/ledgerkv-4"), http.StatusNotFound)
+	require.Equal(t, volume, r.get(claim))
+	r.upgrade("recovery.action=stop")
+	r.upgrade("recovery.action=")
+	require.Equal(t, 5, replicas())
+	r.upgrade("replicas=4")
+	require.Equal(t, 4, replicas())
+
+	r.scale(6)
+	out, err := r.try("upgrade", chart, "--reuse-values", "--set=replicas=1")
+	require.Error(t, err, out)
+	require.Contains(t, out, "cannot be less than voters")
+	out, err = r.try("upgrade", chart, "--reuse-values", "--set=replicas=7")
+	require.Error(t, err, out)
+	require.Contains(t, out, "first run: kubectl scale statefulset --namespace scaled ledgerkv --replicas 7")
+	require.Contains(t, r.helm("status"), "STATUS: deployed")
+	r.scale(7)
+	r.upgrade("replicas=7")
+
+	r.scale(0) // This is less than voters, so the value counts again.
+	r.upgrade("recovery.action=stop")
+	r.upgrade("recovery.action=")
+	require.Equal(t, 7, replicas())
 }
 
 func movesToASecret(t *testing.T, r *release) {
