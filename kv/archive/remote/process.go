@@ -11,8 +11,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/kballard/go-shellquote"
-	"github.com/minio/minio-go/v7/pkg/credentials"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/textfile"
 )
@@ -25,15 +25,41 @@ const (
 	processKeysLast = 15 * time.Minute
 )
 
-// runCredentialProcess returns the keys that a profile's credential_process prints, always with an expiry. It needs
-// no shell, which an image may lack. Its errors quote neither the command's arguments nor its output, which may be secret.
-func runCredentialProcess(ctx context.Context, command string) (credentials.Value, error) {
+// credentialProcess is a profile's credential_process. It replaces the SDK's provider, which needs a shell that an
+// image may lack, waits for the command's children, and quotes its output, with the keys, in errors.
+type credentialProcess string
+
+// Retrieve implements aws.CredentialsProvider. The keys always have an expiry.
+func (c credentialProcess) Retrieve(ctx context.Context) (aws.Credentials, error) {
+	keys, err := c.run(ctx)
+	if err != nil {
+		return aws.Credentials{}, fmt.Errorf("its credential_process: %w", err)
+	}
+	return keys, nil
+}
+
+// arguments splits the command as AWS's command line does. The SDK removes the quotes of a value that begins and ends
+// with one, such as "/my tools/keys". They are put back if only that gives a program.
+func (c credentialProcess) arguments() ([]string, error) {
+	command := string(c)
 	if runtime.GOOS == "windows" { // A backslash is part of a path there.
 		command = strings.ReplaceAll(command, `\`, `\\`)
 	}
-	args, err := shellquote.Split(command)
-	if err != nil || len(args) == 0 {
-		return credentials.Value{}, errors.New("expected a command with matching quotes")
+	for _, quote := range []string{"", `"`, "'"} {
+		if args, err := shellquote.Split(quote + command + quote); err == nil && len(args) > 0 {
+			if _, err := exec.LookPath(args[0]); err == nil {
+				return args, nil
+			}
+		}
+	}
+	return nil, errors.New("expected a command with matching quotes, whose program exists and may be run")
+}
+
+// run's errors quote neither the command's arguments nor its output, which may be secret.
+func (c credentialProcess) run(ctx context.Context) (aws.Credentials, error) {
+	args, err := c.arguments()
+	if err != nil {
+		return aws.Credentials{}, err
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, processTimeout, fmt.Errorf("it did not end within %v", processTimeout))
 	defer cancel()
@@ -42,31 +68,31 @@ func runCredentialProcess(ctx context.Context, command string) (credentials.Valu
 	cmd.Stdout = &out
 	cmd.WaitDelay = time.Second // A child of it, such as an agent, may keep the output open.
 	if err := cmd.Run(); err != nil && !errors.Is(err, exec.ErrWaitDelay) {
-		return credentials.Value{}, fmt.Errorf("%w; run it by hand to see why", cmp.Or(context.Cause(ctx), err))
+		return aws.Credentials{}, fmt.Errorf("%w; run it by hand to see why", cmp.Or(context.Cause(ctx), err))
 	}
 	return parseProcessOutput(out)
 }
 
-func parseProcessOutput(out []byte) (credentials.Value, error) {
+func parseProcessOutput(out []byte) (aws.Credentials, error) {
 	out, err := textfile.Normalize(out)
 	if err != nil {
-		return credentials.Value{}, fmt.Errorf("its output: %w", err)
+		return aws.Credentials{}, fmt.Errorf("its output: %w", err)
 	}
 	var printed struct {
 		AccessKeyID, SecretAccessKey, SessionToken string
 		Expiration                                 time.Time
 	}
 	err = json.Unmarshal(out, &printed)
-	keys := credentials.Value{
+	keys := aws.Credentials{
 		AccessKeyID: printed.AccessKeyID, SecretAccessKey: printed.SecretAccessKey, SessionToken: printed.SessionToken,
-		Expiration: printed.Expiration, SignerType: credentials.SignatureV4,
+		Expires: printed.Expiration, CanExpire: true,
 	}
-	if err != nil || !complete(keys) {
-		return credentials.Value{}, fmt.Errorf("expected it to print at most %d KiB of JSON with AccessKeyId, "+
+	if err != nil || !keys.HasKeys() {
+		return aws.Credentials{}, fmt.Errorf("expected it to print at most %d KiB of JSON with AccessKeyId, "+
 			"SecretAccessKey and, if they expire, an Expiration in RFC 3339", maxProcessOutput>>10)
 	}
-	if keys.Expiration.IsZero() {
-		keys.Expiration = time.Now().Add(processKeysLast)
+	if keys.Expires.IsZero() {
+		keys.Expires = time.Now().Add(processKeysLast)
 	}
 	return keys, nil
 }

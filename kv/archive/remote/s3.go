@@ -71,7 +71,7 @@ func newS3(at s3Location) (archive.Storage, error) {
 // useRegion sets the region of later requests.
 func (s *s3) useRegion(region string) error {
 	core, err := minio.NewCore(s.host, &minio.Options{
-		Creds: newCredentials(s.role), Secure: !s.plainHTTP, Region: region, BucketLookup: s.addressing,
+		Creds: newCredentials(s.role, region), Secure: !s.plainHTTP, Region: region, BucketLookup: s.addressing,
 		Transport: reportingRefusals{s.transport}, MaxRetries: requestAttempts,
 	})
 	if err != nil {

@@ -222,23 +222,11 @@ func TestAnExpiredLoginIsReportedAsSuch(t *testing.T) {
 	storage := scripted(t)
 	t.Setenv("AWS_ACCESS_KEY_ID", "")
 	t.Setenv("AWS_SECRET_ACCESS_KEY", "")
-	t.Setenv("AWS_CONFIG_FILE", writeFile(t, "[default]\nsso_session=work\nsso_account_id=1\nsso_role_name=backup\n"))
+	t.Setenv("AWS_CONFIG_FILE", writeFile(t, "[default]\nsso_session=work\nsso_account_id=1\nsso_role_name=backup\n"+
+		"[sso-session work]\nsso_region=eu-west-1\nsso_start_url=https://sso.invalid\n"))
 	cache := filepath.Join(os.Getenv("HOME"), ".aws", "sso", "cache")
 	require.NoError(t, os.MkdirAll(cache, 0o700))
 	token := filepath.Join(cache, fmt.Sprintf("%x.json", sha1.Sum([]byte("work"))))
-	require.NoError(t, os.WriteFile(token, []byte(`{"expiresAt": "2001-01-01T00:00:00Z"}`), 0o600))
-	require.ErrorContains(t, storage.Put(t.Context(), "a", nil), "expired, refresh it with `aws sso login`")
-}
-
-func TestAWSFilesMayBeSavedOnWindows(t *testing.T) {
-	for variable, section := range map[string]string{
-		"AWS_SHARED_CREDENTIALS_FILE": "[work]", "AWS_CONFIG_FILE": "[profile work]",
-	} {
-		storage := scripted(t, signedWith(t, "Credential=from-file/"))
-		t.Setenv("AWS_ACCESS_KEY_ID", "")
-		t.Setenv("AWS_SECRET_ACCESS_KEY", "")
-		t.Setenv("AWS_PROFILE", "work")
-		t.Setenv(variable, writeFile(t, savedOnWindows(section+"\naws_access_key_id=from-file\naws_secret_access_key=x\n")))
-		require.NoError(t, storage.Put(t.Context(), "a", nil))
-	}
+	require.NoError(t, os.WriteFile(token, []byte(`{"accessToken": "a", "expiresAt": "2001-01-01T00:00:00Z"}`), 0o600))
+	require.ErrorContains(t, storage.Put(t.Context(), "a", nil), "SSO token is expired")
 }

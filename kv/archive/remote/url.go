@@ -2,6 +2,7 @@ package remote
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -25,15 +26,16 @@ const maxPrefixBytes = 512
 //
 // of which only the bucket is required. Open sends no request.
 //
-//   - endpoint defaults to $AWS_ENDPOINT_URL_S3, then $AWS_ENDPOINT_URL, then Amazon S3. Amazon's dual-stack
-//     names are used if the endpoint is one, if $AWS_USE_DUALSTACK_ENDPOINT is true, or if that is unset and the
-//     machine has only IPv6. If the AWS profile has an endpoint_url, Open fails instead of defaulting to Amazon.
-//   - region defaults to $AWS_REGION, then $AWS_DEFAULT_REGION. If the server answers that the bucket is
-//     in another region, that one is used.
+//   - endpoint defaults to $AWS_ENDPOINT_URL_S3, then $AWS_ENDPOINT_URL, then the AWS profile's endpoint_url, then
+//     Amazon S3. Amazon's dual-stack names are used if the endpoint is one, if $AWS_USE_DUALSTACK_ENDPOINT is true,
+//     or if that is unset and the machine has only IPv6.
+//   - region defaults to $AWS_REGION, then $AWS_DEFAULT_REGION, then the profile's. If the server answers that the
+//     bucket is in another region, that one is used.
 //   - addressing is virtual (BUCKET.HOST) or path (HOST/BUCKET). The default is virtual for Amazon,
 //     Google and Alibaba, and path for other servers.
 //   - credentials=role selects the IAM role of the instance or pod. By default, the keys come from
-//     $AWS_ACCESS_KEY_ID and $AWS_SECRET_ACCESS_KEY, or else from the profile $AWS_PROFILE in ~/.aws.
+//     $AWS_ACCESS_KEY_ID and $AWS_SECRET_ACCESS_KEY, or else from the profile $AWS_PROFILE in ~/.aws, which
+//     AWS's SDK reads. A profile whose credential_source is the instance or container needs credentials=role too.
 func Open(destination string) (archive.Storage, error) {
 	if !IsURL(destination) {
 		if destination == "" {
@@ -119,20 +121,29 @@ func (at *s3Location) setParameters(rawQuery string) error {
 	at.role = query.Has("credentials")
 	at.region = cmp.Or(query.Get("region"), os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION"))
 	endpoint := cmp.Or(query.Get("endpoint"), os.Getenv("AWS_ENDPOINT_URL_S3"), os.Getenv("AWS_ENDPOINT_URL"))
+	p, err := loadProfile(context.Background())
+	if err != nil {
+		if endpoint == "" { // The profile may name a server, whose backups must not go to Amazon instead.
+			return err
+		}
+		p = new(profile) // It is an error once its keys are needed.
+	}
+	endpoint = cmp.Or(endpoint, p.s3Endpoint())
 	if endpoint == "" {
 		at.host = "s3.amazonaws.com"
-		return checkProfileIsForAmazon()
+		at.region = cmp.Or(at.region, p.Region)
+		return nil
 	}
 	u, err := url.Parse(endpoint)
 	if err != nil || (u.Scheme != "http" && u.Scheme != "https") || u.Host == "" || u.User != nil ||
 		strings.Trim(u.Path, "/") != "" || u.RawQuery != "" {
 		return errors.New("expected an endpoint of the form https://HOST:PORT or http://HOST:PORT, " +
-			"in the parameter endpoint or in $AWS_ENDPOINT_URL")
+			"in the parameter endpoint, in $AWS_ENDPOINT_URL or in the AWS profile's endpoint_url")
 	}
 	if at.addressing == minio.BucketLookupDNS && net.ParseIP(u.Hostname()) != nil {
 		return errors.New("addressing=virtual needs an endpoint with a host name, found an IP address")
 	}
 	at.host, at.plainHTTP = u.Host, u.Scheme == "http"
-	at.region = cmp.Or(at.region, s3utils.GetRegionFromURL(*u), "us-east-1")
+	at.region = cmp.Or(at.region, s3utils.GetRegionFromURL(*u), p.Region, "us-east-1")
 	return nil
 }

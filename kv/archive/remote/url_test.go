@@ -26,6 +26,8 @@ func isolate(t *testing.T) {
 	}))
 	t.Cleanup(trap.Close)
 	t.Setenv("AWS_ENDPOINT_URL", trap.URL)
+	t.Setenv("AWS_EC2_METADATA_SERVICE_ENDPOINT", trap.URL)
+	t.Setenv("AWS_CONTAINER_CREDENTIALS_FULL_URI", trap.URL)
 	home := t.TempDir()
 	t.Setenv("HOME", home)
 	t.Setenv("USERPROFILE", home)
@@ -99,37 +101,37 @@ func TestADirectoryIsCreatedByTheFirstWrite(t *testing.T) {
 	require.FileExists(t, filepath.Join(dir, "data", "file"))
 }
 
-func TestAProfileForAnotherServerNeedsAnExplicitEndpoint(t *testing.T) {
+func TestAProfileNamesTheServerAndTheRegion(t *testing.T) {
 	isolate(t)
 	t.Setenv("AWS_ENDPOINT_URL", "") // this test only parses
 	const (
 		config, keys = "AWS_CONFIG_FILE", "AWS_SHARED_CREDENTIALS_FILE"
 		endpoint     = "endpoint_url = http://127.0.0.1:9000\n"
 		services     = "[default]\nservices = own\n[services own]\n"
+		own, amazon  = "127.0.0.1:9000 us-east-1", "s3.amazonaws.com "
 	)
-	for name, c := range map[string]struct {
-		profile, file, text string
-		refused             bool
-	}{
-		"the default profile": {"", config, "[default]\n" + endpoint, true},
-		"a named profile":     {"own", config, "[profile own]\n" + endpoint, true},
-		"beside the keys":     {"own", keys, "[own]\n" + endpoint, true},
-		"for the service S3":  {"", config, services + "s3 =\n  " + endpoint, true},
-		"for another service": {"", config, services + "dynamodb =\n  " + endpoint, false},
-		"another profile":     {"", config, "[profile own]\n" + endpoint, false},
+	for name, c := range map[string]struct{ profile, file, text, want string }{
+		"the default profile": {"", config, "[default]\n" + endpoint, own},
+		"a named profile":     {"own", config, "[profile own]\nregion = home\n" + endpoint, "127.0.0.1:9000 home"},
+		"beside the keys":     {"own", keys, "[own]\n" + endpoint, own},
+		"for the service S3":  {"", config, services + "s3 =\n  " + endpoint, own},
+		"for another service": {"", config, services + "dynamodb =\n  " + endpoint, amazon},
+		"another profile":     {"", config, "[profile own]\n" + endpoint, amazon},
+		"ignored":             {"", config, "[default]\nignore_configured_endpoint_urls = true\n" + endpoint, amazon},
+		"only a region":       {"", config, "[default]\nregion = eu-west-1\n", amazon + "eu-west-1"},
+		"invalid":             {"", config, "[default]\nsource_profile = none\n" + endpoint, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
-			file := filepath.Join(t.TempDir(), "file")
-			require.NoError(t, os.WriteFile(file, []byte(c.text), 0o600))
-			t.Setenv(c.file, file)
+			t.Setenv(c.file, writeFile(t, c.text))
 			t.Setenv("AWS_PROFILE", c.profile)
-			_, err := parseS3("s3://backups")
-			if c.refused {
-				require.ErrorContains(t, err, "has an endpoint_url")
+			at, err := parseS3("s3://backups")
+			if c.want == "" {
+				require.ErrorContains(t, err, "role_arn")
 			} else {
 				require.NoError(t, err)
+				require.Equal(t, c.want, at.host+" "+at.region)
 			}
-			at, err := parseS3("s3://backups?endpoint=https://s3.amazonaws.com")
+			at, err = parseS3("s3://backups?endpoint=https://s3.amazonaws.com")
 			require.NoError(t, err)
 			require.Equal(t, "s3://s3.amazonaws.com/backups/", at.Location())
 		})

@@ -48,11 +48,11 @@ ARCHIVE is a directory or an S3 URL. In the URL, everything after BUCKET is opti
 
   s3://BUCKET/PREFIX?endpoint=https://HOST:PORT&region=NAME&addressing=virtual&credentials=role
 
-The endpoint defaults to $AWS_ENDPOINT_URL_S3, then $AWS_ENDPOINT_URL, then Amazon S3. The region
-defaults to $AWS_REGION, then $AWS_DEFAULT_REGION. Credentials come from $AWS_ACCESS_KEY_ID and
-$AWS_SECRET_ACCESS_KEY, or else from your AWS profile ($AWS_PROFILE or "default"). A profile's
-role_arn is ignored. With credentials=role, the command uses the IAM role of the instance or pod
-instead.`
+The endpoint defaults to $AWS_ENDPOINT_URL_S3, then $AWS_ENDPOINT_URL. The region defaults to
+$AWS_REGION, then $AWS_DEFAULT_REGION. Credentials come from $AWS_ACCESS_KEY_ID and
+$AWS_SECRET_ACCESS_KEY. What is not set comes from your AWS profile ($AWS_PROFILE or "default"), as
+for AWS's tools, and the last default is Amazon S3. With credentials=role, the command uses the IAM
+role of the instance or pod instead, or the profile's role if that is its credential_source.`
 
 func backupCreateVerb() cli.Verb {
 	return cli.Verb{
