@@ -79,6 +79,9 @@ func commandIdentity(tlsFile string) (id caller.Identity, err error) {
 		return id, fmt.Errorf("set both %s and %s, or neither", accessKeyVariable, secretKeyVariable)
 	}
 	if key != "" {
+		if err := acl.CheckSignatures(); err != nil {
+			return id, err
+		}
 		id.Credentials = func() *acl.Credentials { return acl.NewCredentials(key, secret) }
 	}
 	if tlsFile == "" {

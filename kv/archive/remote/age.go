@@ -2,6 +2,7 @@ package remote
 
 import (
 	"bytes"
+	"crypto/fips140"
 	"crypto/sha256"
 	"errors"
 	"fmt"
@@ -18,11 +19,17 @@ import (
 // maxRecipients limits the keys to which each file is encrypted.
 const maxRecipients = 16
 
+var errStrictFIPS = errors.New("GODEBUG=fips140=only forbids the algorithms of an encrypted archive: " +
+	"use fips140=on, or an archive that only its storage encrypts")
+
 // Encrypt returns the Encrypt and KeyID options of an archive for up to 16 age public keys. Any one
 // of their private keys decrypts the archive. Without recipients, it returns nil and "": no encryption.
 func Encrypt(recipients ...string) (encrypt func(plain []byte) ([]byte, error), keyID string, err error) {
 	if len(recipients) == 0 {
 		return nil, "", nil
+	}
+	if fips140.Enforced() {
+		return nil, "", errStrictFIPS
 	}
 	var cleaned []string
 	for i, recipient := range recipients { // each may be the content of a file
@@ -84,6 +91,9 @@ func keyIDOf(recipients []string) string {
 func Decrypt(identityFile string) (func([]byte) ([]byte, error), error) {
 	if identityFile == "" {
 		return nil, nil
+	}
+	if fips140.Enforced() {
+		return nil, errStrictFIPS
 	}
 	if isPrivateKey(identityFile) {
 		return nil, errors.New("expected the name of an identity file, found a private key")

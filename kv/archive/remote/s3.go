@@ -3,6 +3,7 @@ package remote
 import (
 	"bytes"
 	"context"
+	"crypto/fips140"
 	"crypto/md5"
 	"crypto/sha256"
 	"encoding/base64"
@@ -55,6 +56,12 @@ type s3 struct {
 }
 
 func newS3(at s3Location) (archive.Storage, error) {
+	// A node should refuse to start, rather than run without backups.
+	if secret := environmentKeys().SecretAccessKey; secret != "" && !at.role {
+		if err := checkSecret(secret); err != nil {
+			return nil, err
+		}
+	}
 	transport, err := minio.DefaultTransport(!at.plainHTTP)
 	if err != nil {
 		return nil, err
@@ -99,12 +106,20 @@ func redirectedTo(err error) string {
 func (s *s3) Put(ctx context.Context, name string, data []byte) error {
 	// The HTTP transport may still read a request's body after the call has returned.
 	data = bytes.Clone(data)
-	md5Sum, sha256Sum := md5.Sum(data), sha256.Sum256(data)
+	sha256Sum := sha256.Sum256(data)
 	// This option turns off the chunked signature, which some servers lack. The payload is still signed.
 	opts := minio.PutObjectOptions{DisableContentSha256: true}
+	// A bucket with Object Lock requires one of these two checksums. More servers know MD5, but strict FIPS mode panics.
+	var contentMD5 string
+	if fips140.Enforced() {
+		opts.UserMetadata = map[string]string{minio.ChecksumSHA256.Key(): base64.StdEncoding.EncodeToString(sha256Sum[:])}
+	} else {
+		md5Sum := md5.Sum(data)
+		contentMD5 = base64.StdEncoding.EncodeToString(md5Sum[:])
+	}
 	return s.call(ctx, func(ctx context.Context, _ func()) error {
 		_, err := s.core.Load().PutObject(ctx, s.bucket, s.prefix+name, bytes.NewReader(data), int64(len(data)),
-			base64.StdEncoding.EncodeToString(md5Sum[:]), hex.EncodeToString(sha256Sum[:]), opts)
+			contentMD5, hex.EncodeToString(sha256Sum[:]), opts)
 		return err
 	})
 }

@@ -51,6 +51,9 @@ func Read(file, dir string) ([]reload.File, error) {
 // Parse reads files in the format of plain_acl.yml. An error has the file, the line and the cause of
 // every mistake.
 func Parse(files []reload.File) (*Rules, error) {
+	if err := CheckSignatures(); err != nil {
+		return nil, err
+	}
 	p := parser{rules: &Rules{accounts: map[string]*Account{}}}
 	for _, f := range files {
 		p.path = f.Path

@@ -1,9 +1,11 @@
 package acl
 
 import (
+	"crypto/fips140"
 	"crypto/hmac"
 	"crypto/sha1"
 	"encoding/base64"
+	"errors"
 
 	"github.com/ledgerkv/ledgerkv/examples/broker/remoting"
 )
@@ -16,6 +18,14 @@ const (
 // unsignedFields are the fields that some clients send without signing them. The Go client leaves
 // out the token, and Java clients up to 4.9.3 the flag of a query. Neither affects access.
 var unsignedFields = []string{"SecurityToken", "_UNIQUE_KEY_QUERY"}
+
+// CheckSignatures fails if signing or verifying a request would panic.
+func CheckSignatures() error {
+	if fips140.Enforced() {
+		return errors.New("RocketMQ's accounts sign with SHA-1, which GODEBUG=fips140=only forbids: use fips140=on")
+	}
+	return nil
+}
 
 // Credentials identify an account.
 type Credentials struct {
