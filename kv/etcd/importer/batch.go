@@ -21,9 +21,8 @@ type batch struct {
 func (w *writer) add(ctx context.Context, ops []model.Op) error {
 	bytes := 0
 	for i := range ops {
-		size := len(ops[i].Key) + len(ops[i].Value)
-		bytes += size
-		w.largest = max(w.largest, size)
+		bytes += w.bytesOf(&ops[i])
+		w.largest = max(w.largest, len(ops[i].Key)+len(ops[i].Value))
 	}
 	if b := &w.batch; b.ops+len(ops) > batchOps || b.bytes+bytes > txnBytes {
 		if err := w.flush(ctx); err != nil {
@@ -32,6 +31,14 @@ func (w *writer) add(ctx context.Context, ops []model.Op) error {
 	}
 	w.batch = batch{append(w.batch.revisions, ops), w.batch.ops + len(ops) + 1, w.batch.bytes + bytes}
 	return nil
+}
+
+// bytesOf returns what an operation adds to a transaction.
+func (w *writer) bytesOf(op *model.Op) int {
+	if w.follows {
+		return 2*len(op.Key) + len(op.Value) // A comparison repeats the key.
+	}
+	return len(op.Key) + len(op.Value)
 }
 
 // flush writes the batch. Combining revisions needs the same right as raising the revision. Without it,
@@ -45,10 +52,13 @@ func (w *writer) flush(ctx context.Context) error {
 	if w.raised && len(b.revisions) > 1 {
 		ops := make([]model.Op, 0, b.ops)
 		for _, revision := range b.revisions {
-			ops = append(append(ops, revision...), model.NextRevision())
+			if len(ops) > 0 {
+				ops = append(ops, model.NextRevision())
+			}
+			ops = append(ops, revision...)
 		}
 		// Near a limit or a quota, the store may refuse revisions together that it accepts one by one.
-		_, err := w.session.Txn(ctx, model.Do(ops...))
+		err := w.commit(ctx, ops)
 		if errors.Is(err, errUncertain) || (!errors.Is(err, model.ErrTooLarge) && !errors.Is(err, model.ErrQuota)) {
 			return err
 		}
@@ -63,14 +73,18 @@ func (w *writer) flush(ctx context.Context) error {
 
 // write executes operations in as few transactions as the store's limits allow.
 func (w *writer) write(ctx context.Context, ops []model.Op) error {
+	most := kvlimit.MaxOps
+	if w.follows {
+		most-- // for the mark
+	}
 	for len(ops) > 0 {
 		n := 0
-		for size := 0; n < min(len(ops), kvlimit.MaxOps); n++ {
-			if size += len(ops[n].Key) + len(ops[n].Value); size > txnBytes && n > 0 {
+		for size := 0; n < min(len(ops), most); n++ {
+			if size += w.bytesOf(&ops[n]); size > txnBytes && n > 0 {
 				break
 			}
 		}
-		if _, err := w.session.Txn(ctx, model.Do(ops[:n]...)); err != nil {
+		if err := w.commit(ctx, ops[:n]); err != nil {
 			return err
 		}
 		ops = ops[n:]

@@ -1,7 +1,6 @@
 package importer
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"sync"
@@ -53,7 +52,7 @@ func sizeOf(events []*mvccpb.Event) (bytes int64) {
 }
 
 // Follow makes an initial copy, as FromEtcd does. It then copies each new etcd revision as one
-// revision of the store. An etcd revision that changes more than 16,384 keys, or more than 2
+// revision of the store. An etcd revision that changes more than 16,383 keys, or more than 1
 // MiB of keys and values, may become several revisions. If etcd becomes unreachable after the
 // initial copy, Follow waits until etcd is reachable again.
 //
@@ -68,12 +67,14 @@ func sizeOf(events []*mvccpb.Event) (bytes int64) {
 // incomplete. If etcd has changes that were not copied, or can't be asked, the error also wraps
 // ErrIncomplete, and goes to Options.Warn too. Don't move clients to the store then.
 //
-// Stop Follow before clients move to the store. Otherwise the clients' leases expire in etcd, and
-// Follow deletes the attached keys from the store.
+// Stop Follow before clients move to the store. It fails at the first write in the store that it did not make, and
+// leaves that write in place. Until it has copied everything, it keeps the key "@import/etcd" in the store. That
+// makes a later import fail too, even with Options.Overwrite, if another client has written.
 func Follow(ctx context.Context, from *Etcd, to Store, opts Options) (revision int64, err error) {
 	f := &follower{from: from, backlog: &backlog{revisions: make(chan []*mvccpb.Event, maxBacklog)}}
 	err = withWriter(ctx, to, opts, func(ctx context.Context, w *writer) error {
 		f.writer = w
+		w.follows = true
 		c, err := readOther(ctx, from, w)
 		if err != nil {
 			return err
@@ -121,7 +122,7 @@ func (f *follower) run(ctx context.Context, c *content) error {
 		case events := <-f.backlog.revisions:
 			err = f.copyRevision(ctx, events)
 		case <-tick.C:
-			err = f.retry(func() error { return cmp.Or(f.renewLogin(ctx), f.syncLeases(ctx)) })
+			err = f.retry(func() error { return f.upkeep(ctx) })
 			f.report()
 			tick.Reset(time.Second)
 		case <-ctx.Done():
@@ -131,6 +132,17 @@ func (f *follower) run(ctx context.Context, c *content) error {
 			return err
 		}
 	}
+}
+
+// upkeep does the work that no event of etcd starts.
+func (f *follower) upkeep(ctx context.Context) error {
+	if err := f.renewLogin(ctx); err != nil {
+		return err
+	}
+	if err := f.checkUnchanged(ctx); err != nil {
+		return err
+	}
+	return f.syncLeases(ctx)
 }
 
 func (f *follower) report() {
@@ -180,7 +192,7 @@ func (f *follower) finish(ctx context.Context, initial accounts) accounts {
 	return newest
 }
 
-// confirm copies the latest leases, and fails unless the store has etcd's latest revision.
+// confirm copies the latest leases, and fails unless the store has etcd's latest revision and nothing else.
 func (f *follower) confirm(ctx context.Context) error {
 	// This read is linearizable, so the member then also knows the latest leases.
 	newest, err := f.from.Revision(ctx)
@@ -193,7 +205,7 @@ func (f *follower) confirm(ctx context.Context) error {
 	case newest != f.revision:
 		return fmt.Errorf("the etcd is at %d: the store lacks the changes in between", newest)
 	}
-	return nil
+	return f.removeMark(ctx)
 }
 
 // copyRevision writes the events of a revision, and in the same batch some of those queued after it.

@@ -28,7 +28,8 @@ type Store interface {
 // time, and waits for each to return.
 type Options struct {
 	// Overwrite allows importing into a store that has keys. The import deletes all existing keys
-	// before it writes etcd's keys.
+	// before it writes etcd's keys. It still fails if another client has written during or after a Follow that did
+	// not finish.
 	Overwrite bool
 	// SkipUsers leaves out etcd's users and roles. The import then never enables authentication.
 	//

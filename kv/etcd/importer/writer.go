@@ -44,6 +44,10 @@ type writer struct {
 	// raised is set if the store has raised its revision, and so also accepts model.NextRevision.
 	raised bool
 	batch  batch
+	// follows is set by Follow, which runs for so long that clients may move to the store meanwhile.
+	// written is then the store's revision after the last write of the import.
+	follows bool
+	written model.Revision
 	// accounts returns the users and roles to copy at the end. Follow sets it once all keys are copied.
 	accounts func() accounts
 	// login is set if the import enables authentication in access. loggedIn is when it was last renewed.
@@ -113,11 +117,19 @@ func (w *writer) copy(ctx context.Context, c *content) error {
 	if err := w.checkNotOpenUnnoticed(ctx, c.accounts); err != nil {
 		return err
 	}
+	if err := w.checkEarlierImport(ctx); err != nil {
+		return err
+	}
 	if err := w.clear(ctx); err != nil {
 		return err
 	}
 	if err := w.raise(ctx, c.revision); err != nil {
 		return err
+	}
+	if w.follows {
+		if err := w.checkStillEmpty(ctx); err != nil {
+			return err
+		}
 	}
 	if err := w.leases.GrantAll(ctx, c.leases); err != nil {
 		return err
@@ -139,6 +151,9 @@ func (w *writer) copy(ctx context.Context, c *content) error {
 	})
 	if err == nil {
 		err = w.flush(ctx)
+	}
+	if err == nil && w.follows && written == 0 {
+		err = w.commit(ctx, nil) // only the mark
 	}
 	if err == nil {
 		w.progress(1)
@@ -198,11 +213,11 @@ func (w *writer) clear(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if len(page.Items) > 0 && !w.opts.Overwrite {
-			return ErrNotEmpty
-		}
 		var ops []model.Op
 		for _, item := range page.Items {
+			if !w.opts.Overwrite && !isMark(item.Key) {
+				return ErrNotEmpty
+			}
 			ops = append(ops, model.Delete(item.Key))
 		}
 		if err := w.write(ctx, ops); err != nil {

@@ -48,7 +48,9 @@ With --follow, the command keeps running after the initial copy. It copies chang
 renews the copied leases until you interrupt it. To move etcd's clients to LedgerKV, wait until the
 command prints its first "carried over" line, and then stop the clients. Interrupt the command once
 it has printed nothing for a few seconds. Only then start the clients on LedgerKV. If you interrupt
-the command before it has copied etcd's latest revision, it exits with an error.
+the command before it has copied etcd's latest revision, it exits with an error. It also fails at
+the first write in the store that it did not make. Until an import with --follow has copied
+everything, the store has the key @import/etcd, and --overwrite refuses to delete such writes.
 
 --timeout does not limit the total duration of the import. After the initial copy, an import with
 --follow waits indefinitely if etcd becomes unreachable.`,
