@@ -2,6 +2,7 @@ package archive
 
 import (
 	"context"
+	"math"
 	"slices"
 )
 
@@ -32,6 +33,28 @@ func (m *manifest) leftOut(cutoff int64) map[*series][]*groupHistory {
 				later[g.Name] = true
 				replaced[g.Name] = true
 			}
+		}
+	}
+	return found
+}
+
+// stillLeftOut returns the groups that no prune would ever remove, unless an operator acts.
+func (m *manifest) stillLeftOut() map[*groupHistory]bool {
+	if len(m.Series) < 2 {
+		return nil
+	}
+	// The owner's groups may have no backup yet, or no confirmed one.
+	owner, owned := m.owner(), map[string]bool{}
+	for _, g := range owner.Missing {
+		owned[g.Name] = true
+	}
+	for _, g := range owner.Groups {
+		owned[g.Name] = true
+	}
+	found := map[*groupHistory]bool{}
+	for _, groups := range m.leftOut(math.MaxInt64) {
+		for _, g := range groups {
+			found[g] = !owned[g.Name]
 		}
 	}
 	return found

@@ -64,6 +64,28 @@ func TestPruneKeepsALeftOutGroupUntilItsNameIsBackedUpAgain(t *testing.T) {
 	})
 }
 
+func TestTheCatalogMarksALeftOutGroupUntilItsNameIsBackedUpAgain(t *testing.T) {
+	withFixture(t, func(t *testing.T, f *fixture) {
+		marked := func() (names []string) {
+			for _, s := range f.catalog().Series {
+				for _, g := range s.Groups {
+					if g.LeftOut {
+						names = append(names, g.Name)
+					}
+				}
+			}
+			return names
+		}
+		f.restoreWithoutTenants()
+		require.Equal(t, []string{"a", "b"}, marked())
+		restored := f.addGroup("a", Store)
+		restored.ID = raft.GroupID(time.Now().UnixMilli())
+		restored.placement = &Placement{Replicas: 1}
+		f.history(1)
+		require.Equal(t, []string{"b"}, marked())
+	})
+}
+
 func TestPruneForgetsALeftOutGroupWhoseFilesHaveExpired(t *testing.T) {
 	withFixture(t, func(t *testing.T, f *fixture) {
 		f.restoreWithoutTenants()

@@ -53,6 +53,8 @@ type Archiver struct {
 	followedAt time.Time
 	// wanted has the groups whose next backup a restore waits for, and since when.
 	wanted map[node.GroupID]time.Time
+	// leftOut names the groups that only the archive has, as of followedAt.
+	leftOut []string
 	// leads is set while this node leads the first group.
 	leads  bool
 	idle   idleState
@@ -222,6 +224,7 @@ func (a *Archiver) runInRole(ctx context.Context) {
 			// Each attempt at a first backup writes new snapshots, which must not keep the disk busy.
 			pause = max(pause, min(10*time.Since(began), maxFirstBackupPause))
 		}
+		a.reportLeftOut()
 		a.markArchived()
 		a.moveHolds()
 		a.backUpDropped(ctx)
@@ -259,7 +262,7 @@ func (a *Archiver) step(ctx context.Context) error {
 	source := &runSource{heirSource: a.inheriting(a.host.source()), dropsDue: time.Now().Add(a.opts.Interval)}
 	defer source.Close()
 	a.copiedAll = false
-	recheck := a.recheck.Swap(false)
+	recheck := a.recheck.Swap(false) || a.leftOutMayBeStale()
 	// After a problem, an operator may have begun the archive anew.
 	if recheck || !a.leads || !a.holdsAll() || a.state.Problem.Load() != nil || len(a.pending) > 0 {
 		// A backup repairs a damaged manifest.
@@ -416,6 +419,7 @@ func (a *Archiver) follow(ctx context.Context) error {
 	a.vanished.Store(false)
 	var last int64
 	a.resetProgress()
+	a.noteLeftOut(catalog)
 	lineage := a.host.Node.Lineage()
 	a.foreign = len(lineage) > 0 && len(catalog.Lineage) > 0 && catalog.Lineage[0] != lineage[0]
 	if len(catalog.Series) > 0 && ownerOf(catalog) == keyOf(a.host.Node) {

@@ -115,7 +115,7 @@ func (a *Archiver) isDue() bool {
 	pause := standbyInterval
 	if a.idle.allQuiet && a.holdsAll() && a.state.Problem.Load() == nil {
 		pause = idleStandbyInterval
-		if a.rests() {
+		if a.rests() && len(a.leftOut) == 0 {
 			pause = restingInterval
 		}
 	}

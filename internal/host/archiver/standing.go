@@ -154,6 +154,7 @@ func (a *Archiver) updateStanding(ctx context.Context, closing bool) error {
 		a.foreign = false
 	}
 	if next == owns && before != owns {
+		a.recheck.Store(true) // Only now does the archive show which groups the cluster has left out.
 		a.host.Go("tidy the archive", func(context.Context) error {
 			a.removeReplaced(a.host.Closing)
 			return nil

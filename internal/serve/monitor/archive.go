@@ -29,6 +29,8 @@ type Archive struct {
 	RecordProblem atomic.Pointer[string]
 	// SharingProblem names the peers that write to another archive.
 	SharingProblem atomic.Pointer[string]
+	// LeftOut names the groups that a restore or recovery has left in the archive.
+	LeftOut atomic.Pointer[string]
 	// Refused is true while backups fail because the archive has another owner.
 	Refused atomic.Bool
 	// AwaitsFirst, if set, reports whether the node waits for a restored cluster's first backup. It must not block.
@@ -84,6 +86,7 @@ func (a *Archive) Enable(maxAge time.Duration) {
 	a.Problem.Store(nil)
 	a.RecordProblem.Store(nil)
 	a.SharingProblem.Store(nil)
+	a.LeftOut.Store(nil)
 	a.Refused.Store(false)
 }
 
@@ -143,4 +146,14 @@ func archiveMisconfigured(m *Monitor) string {
 		return "a restore from the archive may fail: " + *problem
 	}
 	return ""
+}
+
+func archiveHasLeftOut(m *Monitor) string {
+	names := m.Archive.LeftOut.Load()
+	if names == nil {
+		return ""
+	}
+	return "a restore or recovery has left out groups that the archive still keeps: " + *names + "; restore each with " +
+		`"ledgerkv group restore NAME" (in Go, Host.RestoreGroup), or discard it by creating a group of that name and ` +
+		"dropping that"
 }

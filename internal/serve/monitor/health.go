@@ -89,6 +89,7 @@ var checks = []Check{
 	{Name: "archive", code: diagnosis.Archive, Level: Warning, node: archiveFailing, unhealthy: archiveRefuses},
 	{Name: "archive_settings", code: diagnosis.Archive, Level: Warning, node: archiveMisconfigured},
 	{Name: "archive_load", code: diagnosis.Archive, Level: Warning, node: failsToLoad},
+	{Name: "archive_left_out", code: diagnosis.Archive, Level: Warning, node: archiveHasLeftOut, advice: true},
 	{Name: "directory_sync", code: diagnosis.DirectoryUnsafe, Level: Warning, node: lacksDirSync},
 	{Name: "connections", code: diagnosis.PortFull, Level: Warning, node: portsFull},
 	{Name: "split", code: diagnosis.ClusterSplit, Level: Warning, cluster: isSplit},

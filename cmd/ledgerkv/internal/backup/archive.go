@@ -111,6 +111,9 @@ func printCatalog(w io.Writer, catalog *archive.Catalog) error {
 			if !g.Dropped.IsZero() {
 				g.Name += " (dropped)"
 			}
+			if g.LeftOut {
+				g.Name += " (left out)"
+			}
 			for _, r := range g.Ranges {
 				from, revisions, entries := describeStart(g, r), "-", "-"
 				if g.Kind == archive.Store {
