@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/takeover"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
 )
 
@@ -14,7 +15,8 @@ const maxBackupRuns = 3
 // is a full one. Later backups copy the new log records, and occasionally a new snapshot; see
 // [archive.BackupOptions]. The backup includes every write that was acknowledged before the call.
 // Writers are not blocked. If a node fails during the backup, Backup continues with another node.
-// The client's user needs the admin right.
+// The client's user needs the admin right. With opts.TakeOver, Backup also resumes the stores that
+// were restored from the archive and wait for that.
 //
 // If a group has no leader for 5 s, Backup fails with archive.ErrNoMajority. If
 // opts.AllowUnconfirmed is set, Backup instead copies the most up-to-date replica that it can
@@ -27,8 +29,14 @@ func (c *Client) Backup(ctx context.Context, a *archive.Archive, opts archive.Ba
 	source.allowUnconfirmed = opts.AllowUnconfirmed
 	for run := 1; ; run++ {
 		result, err := a.Backup(ctx, source, opts)
-		if !errors.Is(err, errSnapshotInterrupted) || run == maxBackupRuns || ctx.Err() != nil {
-			return result, err
+		if errors.Is(err, errSnapshotInterrupted) && run < maxBackupRuns && ctx.Err() == nil {
+			continue
 		}
+		if opts.TakeOver {
+			if resumeErr := takeover.Resume(ctx, a, source, result, c.DB); resumeErr != nil {
+				err = errors.Join(err, resumeErr)
+			}
+		}
+		return result, err
 	}
 }

@@ -60,6 +60,9 @@ type ArchiveOptions struct {
 	//
 	// The restored cluster appends to the archive, so its first backup is an ordinary increment. It does not if the
 	// old one has made a backup since the restore.
+	//
+	// An archive without the directory "members", such as a copy, can't show whether its cluster is alive. The stores
+	// then run no job until stream.ResumeAll is called.
 	RestoreIfEmpty bool
 	// Decrypt reverses Encrypt, for RestoreIfEmpty and [Host.RestoreGroup]. Each node also tries it in the
 	// background when it starts, and warns in its log and status if it fails.

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/takeover"
 	"github.com/ledgerkv/ledgerkv/internal/base/clock"
 	"github.com/ledgerkv/ledgerkv/internal/store/export"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
@@ -27,7 +28,8 @@ const (
 // up. Call Backup on one of that group's nodes as well, or use client.Client.Backup, which reads all nodes.
 //
 // With HostOptions.Archive, a restored cluster takes its archive over in the background. Backup waits up
-// to 5 s for that before it fails with archive.ErrOtherCluster.
+// to 5 s for that before it fails with archive.ErrOtherCluster. With opts.TakeOver, it also resumes this
+// node's stores, if they were restored from the archive and wait for that.
 //
 // If a group has no leader for 5 s, Backup fails with archive.ErrNoMajority. With
 // opts.AllowUnconfirmed, Backup instead copies this node's replica of that group, including
@@ -50,6 +52,11 @@ func (h *Host) Backup(ctx context.Context, a *archive.Archive, opts archive.Back
 		}
 		if err = clock.Sleep(open, inheritPause); err == nil {
 			result, err = a.Backup(open, source, opts)
+		}
+	}
+	if opts.TakeOver {
+		if resumeErr := takeover.Resume(open, a, source, result, h.DB); resumeErr != nil {
+			err = errors.Join(err, resumeErr)
 		}
 	}
 	if err != nil && h.closing.ctx.Err() != nil {

@@ -88,6 +88,10 @@ func (h *Host) close() error {
 		h.awaitCallers(h.graceful.ctx, callersDue)
 		// This needs a leader and a quorum, which the later steps can take away if all nodes stop together.
 		confirmed := h.confirmReplicas()
+		if h.archiver != nil {
+			// This writes too, and so comes before drain.
+			h.archiver.ResumeStores(h.graceful.ctx, confirmed)
+		}
 		// The ports are still open, so clients learn of the new leader from an answer, and not from a lost connection.
 		h.HandOver(h.graceful.ctx)
 		// Requests in flight and the revocation of the sessions write, so they come before drain refuses writes.

@@ -136,6 +136,9 @@ type RestoredGroup struct {
 // is higher than every revision of the archived cluster. A watch that resumes from an old revision
 // fails with ErrCompacted. Each lease restarts with its full TTL.
 //
+// The stores begin paused: they run no job until the cluster has taken the archive over, or stream.ResumeAll is
+// called. So a trial beside the archived cluster repeats none of its jobs.
+//
 // A restore to an earlier point takes the users, roles and tokens from the latest backup, unless opts.OldUsers is
 // set. It fails if that point has users, and the latest backup can't be read, has none, or would let anyone in.
 //

@@ -180,6 +180,14 @@ func TestARestoreOfChosenGroupsStopsAtATimeOrRevision(t *testing.T) {
 	require.Contains(t, r.err, `expected --only to include "jobs"`)
 }
 
+func TestARestorePrintsTheStepsThatResumeItsStores(t *testing.T) {
+	t.Parallel()
+	_, backups := nodeWithReusedName(t)
+	out := succeed(t, "backup", "restore", backups, "--dir", t.TempDir(), "--client", "127.0.0.1:7999")
+	require.Contains(t, out, "run no job until the cluster has taken the archive over")
+	require.Contains(t, out, "\n  ledgerkv stream resume --all --endpoints 127.0.0.1:7999 --group kv\n")
+}
+
 func TestARestoreUnderAnotherNameAdvisesNoTakeover(t *testing.T) {
 	t.Parallel()
 	_, backups := nodeWithReusedName(t)

@@ -20,9 +20,10 @@ const warnEveryFailures = 10
 // ResumeAll starts the workers, consumers and periodic jobs of a paused store, and reports whether it was paused.
 // Workers that [Pause] has paused stay so.
 //
-// A store begins paused if it is a copy under another name, or part of a rehearsal, because it would repeat the jobs
-// of its source. Calls of [Consume], [Typed.Work] and [Typed.Periodic] wait until it is resumed. They write nothing,
-// except that a new consumer with StartAtEnd records where it starts.
+// A store begins paused if it could repeat the jobs of its source: a copy under another name, a store of a rehearsal,
+// and one of a restored cluster, until that has taken its source's archive over. Calls of [Consume], [Typed.Work] and
+// [Typed.Periodic] wait until it is resumed. They write nothing, except that a new consumer with StartAtEnd records
+// where it starts.
 func ResumeAll(ctx context.Context, db model.DB) (wasPaused bool, _ error) {
 	key := []byte(consumerkeys.StorePausedKey)
 	err := txn.Update(ctx, db, func(tx *txn.Tx) error {
@@ -82,7 +83,7 @@ func (p *storePause) await(ctx context.Context) error {
 func (p *storePause) awaitChange(ctx context.Context, seen model.Revision) error {
 	if !p.logged {
 		p.logged = true
-		p.log.Warn("the store is a copy or a rehearsal, and is paused; " +
+		p.log.Warn("the store was restored or copied, and is paused; " +
 			`to run its jobs, use "ledgerkv stream resume --all" or stream.ResumeAll`)
 	}
 	// A full quota must not keep the call from seeing the end of the pause. The consumer is then created later.

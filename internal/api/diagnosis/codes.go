@@ -27,6 +27,7 @@ const (
 	ReplicaDamaged  = "replica_damaged"
 	ReplicaRefuses  = "replica_refuses"
 	ReplicaMoving   = "replica_moving"
+	StorePaused     = "store_paused"
 	RolledBack      = "rolled_back"
 	NodeStalled     = "node_stalled"
 	Starting        = "starting"
@@ -72,6 +73,7 @@ var nextSteps = map[string]string{
 	ReplicaDamaged:  "check the device; see " + recoveryPage + `, "A file is damaged"`,
 	ReplicaRefuses:  "upgrade the node if the cause names a format; otherwise keep its directory, and report a bug",
 	ReplicaMoving:   "wait; ledgerkv group list shows where the group's replicas are",
+	StorePaused:     "unless this is a trial, run ledgerkv stream resume --all for the store",
 	RolledBack:      "keep all other members running; see " + recoveryPage + `, "A node was reset to an older copy"`,
 	NodeStalled:     "check the node's disk, and restart the node if it does not resume",
 	Starting:        "wait until the node has finished starting",

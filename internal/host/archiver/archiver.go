@@ -12,6 +12,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/serve/monitor"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
+	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/node"
 )
 
@@ -66,6 +67,9 @@ type Archiver struct {
 	waiting chan context.Context
 	drained chan *departure
 	done    chan struct{}
+	// resuming has the call of ResumeStores, and failedFor is how long that has tried a backup in vain.
+	resuming  chan *resumption
+	failedFor time.Duration
 	// tasks are the goroutines of the current role.
 	tasks sync.WaitGroup
 	// foreign is set if the archive had another owner at the last call of follow.
@@ -97,6 +101,8 @@ type heldLog struct {
 	archived node.Index
 	// handedOn is that entry as of when another cluster took the archive over, or 0.
 	handedOn node.Index
+	// resumedAt is the revision at which a store was last seen not to wait for a takeover.
+	resumedAt model.Revision
 }
 
 // New returns an archiver that has yet to be started. Without opts.Storage it does nothing.
@@ -111,6 +117,7 @@ func New(host Host, opts Options) *Archiver {
 		wanted:  map[node.GroupID]time.Time{},
 		waiting: make(chan context.Context, 1), drained: make(chan *departure, 1), done: make(chan struct{}),
 		createdAt: time.Now(), started: make(chan struct{}), salvage: make(chan struct{}, 1),
+		resuming: make(chan *resumption, 1),
 	}
 	a.archive = archive.New(polled{withoutInterim{storage}, a}, archive.Options{Encrypt: opts.Encrypt, KeyID: opts.KeyID})
 	return a
@@ -227,6 +234,7 @@ func (a *Archiver) runInRole(ctx context.Context) {
 		a.reportLeftOut()
 		a.markArchived()
 		a.moveHolds()
+		a.resumeStores(ctx)
 		a.backUpDropped(ctx)
 		a.pause(ctx, pause-time.Since(began))
 	}

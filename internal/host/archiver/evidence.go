@@ -25,8 +25,9 @@ type evidence struct {
 	clusters map[clusterKey]records
 	// claims has the claims from the owner's or the reader's timeline on, unless they were withdrawn.
 	claims map[uint64]claim
-	// recorded has the timelines for which there are records.
-	recorded map[uint64]bool
+	// recorded has the timelines for which there are records, and recordedIDs the clusters.
+	recorded    map[uint64]bool
+	recordedIDs map[string]bool
 }
 
 // records are those of one cluster.
@@ -73,12 +74,14 @@ func readEvidenceFrom(
 }
 
 func (e *evidence) readRecords(ctx context.Context, storage archive.Storage, names []string) error {
+	e.recordedIDs = map[string]bool{}
 	for _, name := range names {
 		k, ok := parseName(name)
 		if !ok || k.id == "" {
 			continue
 		}
 		e.recorded[k.timeline] = true
+		e.recordedIDs[k.id] = true
 		mayOwn := e.latest == nil || k == e.owner || (e.owner.id == "" && k.timeline == e.owner.timeline)
 		if !mayOwn && !e.isPending(k.timeline) {
 			continue

@@ -67,7 +67,7 @@ type unarchived struct {
 // The call does not block. Make it at most once, after Host.Closing has ended, and end ctx before Finish.
 func (a *Archiver) ContinueWhileLeaving(ctx context.Context) { a.waiting <- ctx }
 
-// awaitDeparture serves ContinueWhileLeaving until Finish is called. It returns nil if ctx ends first.
+// awaitDeparture serves ContinueWhileLeaving and ResumeStores until Finish is called. It returns nil if ctx ends first.
 func (a *Archiver) awaitDeparture(ctx context.Context) *departure {
 	for {
 		select {
@@ -75,6 +75,8 @@ func (a *Archiver) awaitDeparture(ctx context.Context) *departure {
 			if clock.Sleep(waiting, shortWait) == nil {
 				a.run(waiting)
 			}
+		case r := <-a.resuming:
+			a.serveResumption(ctx, r)
 		case d := <-a.drained:
 			return d
 		case <-ctx.Done():
@@ -150,7 +152,7 @@ func (a *Archiver) checkOut(job context.Context) {
 
 // retryLastBackup returns nil once the archive has d.writes.
 func (a *Archiver) retryLastBackup(ctx context.Context, d *departure) (failure error) {
-	ctx, cancel := context.WithTimeout(ctx, lastBackupLimit)
+	ctx, cancel := context.WithTimeout(ctx, max(lastBackupLimit-a.failedFor, rolloutLimit))
 	var watcher sync.WaitGroup
 	defer watcher.Wait()
 	defer cancel()

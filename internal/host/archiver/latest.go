@@ -57,27 +57,30 @@ func readEvidenceOf(ctx context.Context, opts Options, o Owner, progress func(ar
 }
 
 // Latest returns the catalog that an automatic restore reads, which may include interim archives. It returns
-// nil if nothing was ever archived. The catalog's readers call progress.
-func Latest(ctx context.Context, opts Options, of Owner, progress func(archive.Progress)) (*archive.Catalog, error) {
+// nil if nothing was ever archived. The catalog's readers call progress. mayBeCopy is set if the archive has no trace
+// of its owner's nodes, so that it would not show them running.
+func Latest(
+	ctx context.Context, opts Options, of Owner, progress func(archive.Progress),
+) (_ *archive.Catalog, mayBeCopy bool, _ error) {
 	expected := strings.ToLower(of.ClusterID)
 	e, err := readEvidenceOf(ctx, opts, of, progress)
 	switch {
 	case err != nil:
-		return nil, err
+		return nil, false, err
 	case e.latest == nil && expected != "":
-		return nil, fmt.Errorf("kv: expected a backup of cluster %s: %w", expected, archive.ErrEmpty)
+		return nil, false, fmt.Errorf("kv: expected a backup of cluster %s: %w", expected, archive.ErrEmpty)
 	case e.latest == nil:
-		return nil, e.checkNeverUsed(ctx, &timedStorage{storage: opts.Storage})
+		return nil, false, e.checkNeverUsed(ctx, &timedStorage{storage: opts.Storage})
 	}
 	if err := cmp.Or(e.checkNoLaterBackup(), of.check(e.latest)); err != nil {
-		return nil, err
+		return nil, false, err
 	}
 	if expected == "" && len(e.latest.Lineage) > 0 {
 		// Other programs may expect an ID. Their restores keep that, so in time it is the oldest.
 		expected = e.latest.Lineage[len(e.latest.Lineage)-1]
 	}
 	e.latest.Lineage = ancestorsWith(e.latest.Lineage, ownerOf(e.main).id, expected)
-	return e.latest, nil
+	return e.latest, !e.showsOwner(), nil
 }
 
 var errNoManifest = errors.New("kv: the archive has files of an earlier cluster but no manifest; put the lost files " +

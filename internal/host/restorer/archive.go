@@ -130,6 +130,8 @@ type restorePlan struct {
 	result Result
 	// trustClock lets entries be dated in the future.
 	trustClock bool
+	// replacesSource is set if the archive has shown that its cluster is gone. Otherwise the stores begin paused.
+	replacesSource bool
 }
 
 // planRestore verifies the groups that a restore loads. If postpones is not nil, it selects groups to leave unread.
@@ -284,8 +286,11 @@ func (p *restorePlan) begin(g node.HeldGroup, now, written time.Time) (node.Firs
 	}
 	first, err := RaiseRevision(now, written, 0, p.result.RevisionFloor)
 	first.Before = p.userCommands[g.ID]
-	if p.opts.Rehearsal {
+	switch {
+	case p.opts.Rehearsal:
 		first = then(first, pauseStore())
+	case !p.replacesSource:
+		first = then(first, pauseUntilTakeover(cmp.Or(p.lineage...), p.result.RevisionFloor)...)
 	}
 	return then(first, counterCommands(p.ids[g.ID])...), err
 }

@@ -98,7 +98,7 @@ func (a *Automatic) restoreLatest(ctx context.Context, founder *node.Node, load 
 	}
 	var step string
 	defer a.Progress(nil)
-	c, err := archiver.Latest(ctx, a.Inquiry.Archive, a.Inquiry.Owner, func(at archive.Progress) {
+	c, mayBeCopy, err := archiver.Latest(ctx, a.Inquiry.Archive, a.Inquiry.Owner, func(at archive.Progress) {
 		a.Progress(&fault.Progress{Step: step + " group " + at.Group, Done: uint64(at.Done), Total: uint64(at.Total)})
 	})
 	if c == nil {
@@ -116,6 +116,7 @@ func (a *Automatic) restoreLatest(ctx context.Context, founder *node.Node, load 
 	if err != nil {
 		return err
 	}
+	plan.replacesSource = !mayBeCopy
 	plan.groups = slices.DeleteFunc(plan.groups, func(g archivedGroup) bool { return g.Omitted && !a.declares(g.ID) })
 	for _, g := range a.Groups {
 		if slices.Contains(plan.result.Missing, g.Name) {

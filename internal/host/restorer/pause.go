@@ -1,12 +1,17 @@
 package restorer
 
 import (
+	"cmp"
+	"context"
 	"slices"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/consumerkeys"
+	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
+	"github.com/ledgerkv/ledgerkv/internal/host/archiver"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
+	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/node"
 )
 
@@ -14,19 +19,21 @@ import (
 
 // pausing returns the commands that pause or resume a group which is restored from an archive. It fails if the group
 // has to be paused, and the cluster can't do that.
-func (l *Loader) pausing(r request, from *archive.Catalog, isStore bool) ([][]byte, error) {
+func (l *Loader) pausing(
+	ctx context.Context, r request, from *archive.Catalog, source catalog.Source, floor model.Revision, isStore bool,
+) ([][]byte, error) {
 	groups := l.Node.Internal().Loader
 	switch {
 	case !isStore:
 		return nil, nil
-	case r.Resume && (r.Replace || groups.State().Replaced || l.Node.Rehearsal()):
+	case r.Resume && (r.Replace || groups.State().Replaced || l.Node.Timeline() != 0):
 		// The archived store may itself be paused. Other clusters have paused none, and a further command would
 		// needlessly shut out release 0.11.
 		return [][]byte{kvmachine.AppendDelete(nil, []byte(consumerkeys.StorePausedKey))}, nil
 	case r.Resume:
 		return nil, nil
 	case r.From == r.Name && !l.rehearses(from):
-		return nil, nil
+		return l.pausingAsRestored(ctx, from, source, floor)
 	}
 	// A node of release 0.11 could not load the copy as the others do, and its workers would run the jobs.
 	if err := groups.CheckCommands(); err != nil {
@@ -34,6 +41,33 @@ func (l *Loader) pausing(r request, from *archive.Catalog, isStore bool) ([][]by
 			"give --resume (in Go, Resume)", err)
 	}
 	return [][]byte{pauseStore()}, nil
+}
+
+// pausingAsRestored pauses a store that a restored cluster loads later, for as long as those that it began with.
+func (l *Loader) pausingAsRestored(
+	ctx context.Context, from *archive.Catalog, source catalog.Source, floor model.Revision,
+) ([][]byte, error) {
+	if source.Last.Term >= l.Node.Timeline() {
+		return nil, nil // This cluster has written the state, so that has any pause which is due.
+	}
+	if owner := cmp.Or(from.Lineage...); owner != cmp.Or(l.Node.Lineage()...) {
+		return pauseUntilTakeover(owner, floor), nil
+	}
+	// A trial may own a copy of the archive. Its first store is then still paused.
+	first := archiver.FirstStore(from.Series[len(from.Series)-1])
+	isDeclared := func(g node.ClusterGroup) bool { return g.Name == first && g.Placement == nil }
+	if !slices.ContainsFunc(l.Node.Cluster().Groups, isDeclared) {
+		return nil, nil
+	}
+	db := l.Store(first)
+	if db == nil {
+		return nil, refusal("group", nil, "this node can't read whether the store %q is paused; use another", first)
+	}
+	awaited, paused, err := consumerkeys.PauseSource(ctx, db)
+	if !paused {
+		return nil, err
+	}
+	return pauseUntilTakeover(awaited, floor), nil
 }
 
 // rehearses reports whether the node is a rehearsal, and an archive is that of another cluster, which may be live.

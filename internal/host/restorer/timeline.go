@@ -33,6 +33,18 @@ func then(first node.FirstCommand, commands ...[]byte) node.FirstCommand {
 // source. It must directly follow the raise: a worker could otherwise see the store without it, or a quota refuse it.
 func pauseStore() []byte { return kvmachine.AppendPut(nil, []byte(consumerkeys.StorePausedKey), nil) }
 
+// pauseUntilTakeover is like pauseStore, for a pause that ends once the cluster has taken over the archive of source.
+// The store's raise must reach floor. A pause that the archived store has stays as it is, because its jobs were not
+// meant to run there either.
+//
+// No quota refuses the empty key, but one may refuse its value. The store then stays paused until somebody resumes it.
+func pauseUntilTakeover(source string, floor model.Revision) [][]byte {
+	key := []byte(consumerkeys.StorePausedKey)
+	create := model.If(model.Version(key).Equals(0)).Then(model.Put(key, nil))
+	name := model.If(model.CreateRevision(key).Greater(floor)).Then(model.Put(key, []byte(source)))
+	return [][]byte{kvmachine.AppendTxn(nil, create), kvmachine.AppendTxn(nil, name)}
+}
+
 // RaiseRevision returns a store's first command in a new timeline; see revisions.Floor.
 func RaiseRevision(now, written time.Time, known, minimum model.Revision) (node.FirstCommand, error) {
 	floor, err := revisions.Floor(now, written, known, minimum)

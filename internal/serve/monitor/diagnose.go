@@ -143,6 +143,9 @@ func (f *Finding) addObstacle(v *diagnosis.View) {
 
 // explain adds what the diagnosis knows to the finding of a group.
 func (m *Monitor) explain(f *Finding, g *Group) {
+	if f.code == diagnosis.StorePaused {
+		f.detail.Next = resumeAdvice(g.Name)
+	}
 	if f.code != diagnosis.NoLeader && f.code != diagnosis.ReplicaLagging {
 		return
 	}

@@ -85,6 +85,7 @@ var checks = []Check{
 	{Name: "memory", code: diagnosis.MemoryFull, Level: Warning, node: memoryFull},
 	{Name: "memory_low", code: diagnosis.MemoryLow, Level: Warning, node: memoryLow},
 	{Name: "repair", code: diagnosis.ReplicaDamaged, Level: Warning, group: repairProblem},
+	{Name: "paused", code: diagnosis.StorePaused, Level: Warning, group: holdsJobsBack},
 	{Name: "certificate", code: diagnosis.Certificate, Level: Warning, node: certificateEnds},
 	{Name: "archive", code: diagnosis.Archive, Level: Warning, node: archiveFailing, unhealthy: archiveRefuses},
 	{Name: "archive_settings", code: diagnosis.Archive, Level: Warning, node: archiveMisconfigured},

@@ -37,8 +37,8 @@ func (s *Service) replaysBackup() bool {
 	return !restoreKeptUsers(log, timeline)
 }
 
-// restoreKeptUsers reports whether a store's log has all entries of a restore, and their only command is the one that
-// raises the revision.
+// restoreKeptUsers reports whether a store's log has all entries of a restore, and their first command is the one that
+// raises the revision. A restore replaces the users before that.
 func restoreKeptUsers(log *ledger.Ledger, timeline raft.Term) bool {
 	first, last := log.BaseID(), log.Last()
 	if first.Term >= timeline || last.Term <= timeline {
@@ -48,17 +48,13 @@ func restoreKeptUsers(log *ledger.Ledger, timeline raft.Term) bool {
 		term, err := log.TermAt(first.Index + raft.Index(i))
 		return err == nil && term >= timeline
 	})
-	commands := 0
-	for i := first.Index + raft.Index(begin); commands <= 1; i++ {
+	for i := first.Index + raft.Index(begin); ; i++ {
 		record, err := log.Record(i)
 		switch {
-		case err != nil:
+		case err != nil, record.ID.Term > timeline:
 			return false
-		case record.ID.Term > timeline:
-			return commands == 1
 		case record.Kind == raft.KindData:
-			commands++
+			return kvmachine.RaisesTo(record.Body) != 0
 		}
 	}
-	return false
 }

@@ -37,6 +37,8 @@ type tally struct {
 	counting atomic.Bool
 	bytes    atomic.Uint64
 	watches  atomic.Int64
+	// pauseWatches counts those of the watches that wait for the end of the store's pause.
+	pauseWatches atomic.Int64
 	// deleted is Stats.Deleted, and deleting its value at the next commit. deletedSince is the revision
 	// before its first delete. Only the applier uses those two.
 	deleted      atomic.Uint64

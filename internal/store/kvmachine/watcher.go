@@ -6,6 +6,7 @@ import (
 	"errors"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/budget"
+	"github.com/ledgerkv/ledgerkv/internal/api/consumerkeys"
 	"github.com/ledgerkv/ledgerkv/internal/store/watch"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/ledger"
@@ -150,7 +151,7 @@ func (w *Watcher) next() (model.WatchBatch, bool, error) {
 			return model.WatchBatch{}, false, err
 		}
 		w.at = at
-		w.machine.tally.watches.Add(1)
+		w.count(1)
 	}
 	return w.at.Next()
 }
@@ -161,6 +162,17 @@ func (w *Watcher) Close() {
 		w.opts.Revision = w.at.Cursor()
 		w.at.Close()
 		w.at = nil
-		w.machine.tally.watches.Add(-1)
+		w.count(-1)
 	}
 }
+
+func (w *Watcher) count(more int64) {
+	w.machine.tally.watches.Add(more)
+	if consumerkeys.WatchesPause(&w.opts) {
+		w.machine.tally.pauseWatches.Add(more)
+	}
+}
+
+// HasPausedConsumers reports whether a consumer or a periodic job waits at a replica for the store's pause to end. It
+// does not block.
+func HasPausedConsumers(m *Machine) bool { return m.tally.pauseWatches.Load() > 0 }

@@ -8,12 +8,14 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"reflect"
 	"slices"
 	"strings"
 
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/config"
+	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/connect"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/output"
 	"github.com/ledgerkv/ledgerkv/internal/base/listen"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/identity"
@@ -54,9 +56,9 @@ has no "peers" and keeps its ID and address.
 
 The new cluster is the archived one's successor, which its clients follow. With the setting
 "archive", it takes the archive over once the old cluster is gone, and otherwise after "backup create
---take-over". With another name (--cluster), it needs a new archive. For a trial, pass --rehearsal.
-The settings are then saved in --dir, without the archive and the other nodes, and a file named with
---config stays unchanged.
+--take-over". Its stores run no job until then, or until "stream resume --all". With another name
+(--cluster), it needs a new archive. For a trial, pass --rehearsal. The settings are then saved in
+--dir, without the archive and the other nodes, and a file named with --config stays unchanged.
 
 The command refuses a directory that already holds a node's groups. If the command is interrupted,
 run it again with a new directory.`
@@ -199,6 +201,7 @@ func (r *archiveRestore) run(ctx context.Context, call *cli.Call) error {
 		}
 		report.Start, report.Join = startCommands(r.source, &c)
 	}
+	report.Resume = r.resumeCommands(call, &c, restored.Groups, declared)
 	if r.out == output.JSON {
 		return output.WriteJSON(call.Out, report)
 	}
@@ -403,6 +406,8 @@ type RestoreJSON struct {
 	// Start and Join are empty if a group has a state machine that the server can't run.
 	Start string `json:"start_command,omitempty"`
 	Join  string `json:"join_command,omitempty"`
+	// Resume has the command that ends the pause of each store.
+	Resume []string `json:"resume_commands,omitempty"`
 
 	rehearsal bool
 	// renamed: the archive has another cluster name, so it refuses a takeover.
@@ -417,6 +422,43 @@ func (r *RestoreJSON) usersSource() string {
 		return "the latest backup"
 	}
 	return "the latest backup, of " + describeInstant(r.UsersTime, true)
+}
+
+// resumeCommands returns the command that resumes each restored store. It names the new node, because the default
+// endpoints may lead to another cluster.
+func (r *archiveRestore) resumeCommands(
+	call *cli.Call, c *config.Config, groups []kv.RestoredGroup, declared []node.HeldGroup,
+) (commands []string) {
+	var stores []string
+	for _, g := range groups {
+		if g.Kind == archive.Store {
+			stores = append(stores, g.Name)
+		}
+	}
+	for _, g := range declared {
+		if !slices.Contains(stores, g.Name) {
+			stores = append(stores, g.Name)
+		}
+	}
+	flags := []string{"--all", "--endpoints", listen.Dialable(c.Self().Client)}
+	if file := c.SecretFile; file != "" {
+		if !filepath.IsAbs(file) {
+			file = filepath.Join(filepath.Dir(r.source.Path()), file)
+		}
+		flags = append(flags, "--secret-file", file)
+	}
+	for _, name := range stores {
+		commands = append(commands, connect.Line(call, "stream resume", slices.Concat(flags, []string{"--group", name})...))
+	}
+	return commands
+}
+
+func (r *RestoreJSON) pauseText() string {
+	if r.rehearsal || r.renamed {
+		return "\nThe stores are paused, so that they don't repeat the old cluster's jobs. To start the jobs, run:\n"
+	}
+	return "\nThe stores are paused, and run no job until the cluster has taken the archive over.\n" +
+		"To start the jobs without that, once the old cluster is gone, run:\n"
 }
 
 func (r *RestoreJSON) print(w io.Writer, c *config.Config, file string) error {
@@ -455,6 +497,10 @@ func (r *RestoreJSON) print(w io.Writer, c *config.Config, file string) error {
 		} else {
 			text.WriteString(takeOverText)
 		}
+	}
+	if len(r.Resume) > 0 {
+		text.WriteString(r.pauseText())
+		fmt.Fprintf(&text, "  %s\n", strings.Join(r.Resume, "\n  "))
 	}
 	_, err := io.WriteString(w, text.String())
 	return err

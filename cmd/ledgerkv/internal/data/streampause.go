@@ -37,15 +37,16 @@ func streamResumeVerb() cli.Verb {
 		Short: "let paused workers, or a paused store, continue",
 		Long: `Undoes "stream pause" for CONSUMER of the stream NAME. Running workers stay as they are.
 
-A copy of a store under another name, and each store of a rehearsal, begin paused as a whole. --all
-starts such a store's workers, consumers and periodic jobs. Those of "stream pause" stay paused.`,
+A copy of a store under another name, and each store of a rehearsal, begin paused as a whole. So do
+the stores of a restored cluster, until that has taken its archive over. --all starts such a store's
+workers, consumers and periodic jobs. Those of "stream pause" stay paused.`,
 		Examples: [][2]string{
 			{"@ stream resume emails sender", "continue sending"},
 			{"@ stream resume --all --group acme-copy", "let a copy run its jobs"},
 		},
 		Exits: map[int]string{cli.ExitNotFound: "the consumer does not exist"},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
-			all := flags.Bool("all", false, "end the pause of a copy or a rehearsal; omit NAME and CONSUMER")
+			all := flags.Bool("all", false, "end the pause of a restored or copied store; omit NAME and CONSUMER")
 			run := storeCommand(func(ctx context.Context, call *cli.Call, c *client.Client, out output.Format) error {
 				if *all {
 					return resumeStore(ctx, call, c, out)
@@ -108,5 +109,5 @@ func printStorePause(ctx context.Context, w io.Writer, c *client.Client) error {
 }
 
 func describeStorePause(c *client.Client) string {
-	return "the store is a copy or a rehearsal, and is paused until: ledgerkv stream resume --all --group " + c.Group()
+	return "the store was restored or copied, and is paused until: ledgerkv stream resume --all --group " + c.Group()
 }

@@ -126,7 +126,12 @@ func (r *run) goBack(o obstacle, uptime time.Duration, rehearsal bool) {
 		r.expectClose(job, closeTime)
 	}
 	r.stopWasClean = false // A replica may have closed without a last backup.
-	r.restore("new")
+	fresh := r.restore("new")
+	// A single replica resumes its store before its last backup. Several may lose their quorum too soon for that.
+	if paused, _ := isPaused(fresh[0]); paused && len(job) == 1 {
+		r.failf(stalledJobs, "the last backup has the pause")
+	}
+	r.expectJobs(fresh)
 }
 
 // obstruct replaces the obstacle that a side's replicas meet.

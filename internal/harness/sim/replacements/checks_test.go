@@ -35,6 +35,8 @@ const (
 	noUpkeep      violation = "overdue upkeep is not done"
 	failedClose   violation = "Close fails without need"
 	undropped     violation = "a dropped store returns"
+	repeatedJobs  violation = "a trial would run the service's jobs"
+	stalledJobs   violation = "the service's jobs stay paused"
 	lateClose     violation = "Close returns late"
 )
 

@@ -46,6 +46,7 @@ var scenarios = []struct {
 	{"moved", (*run).moveArchive, true},
 	{"no-restore", withAnySize((*run).startEmptyInAnyWay), true},
 	{"replaced", (*run).switchAfterAnyReplacement, true},
+	{"trial", withAnySize((*run).tryBackupInAnyWay), true},
 }
 
 // startFirst starts the service for the first time.
