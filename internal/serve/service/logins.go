@@ -58,9 +58,10 @@ func (s *Service) checkPassword(
 		record, found := state.Token(key.Hash())
 		return record, found && record.User == name && !record.Expired(time.Now())
 	}
-	a := attempt{address: address, password: password, salts: [][]byte{nil},
+	a := attempt{address: address, password: password, salts: [][]byte{rights.SaltOf(access.Token{})},
 		correct: func(key rights.PasswordKey) bool { _, correct := recordOf(key); return correct }}
 	// An unknown name takes the time of a hash too. It is not logged, as it may be a password.
+	// That hash has a real salt, since an empty one panics in strict FIPS mode.
 	problem := "there is no such user"
 	if user := state.User(name); user != nil {
 		a.user, a.salts, problem = name, saltsOf(user), fmt.Sprintf("wrong password for the user %s", name)

@@ -134,3 +134,17 @@ func TestALoginExpiresEvenIfItsPasswordCannotBeSalted(t *testing.T) {
 	_, problem = rights.Identify(state, who, time.Now().Add(2*LoginLifetime))
 	require.Contains(t, problem, "expired")
 }
+
+// With a shorter salt, hashing panics in strict FIPS mode.
+func TestALoginOfAnUnknownUserHashesWithAWholeSalt(t *testing.T) {
+	t.Parallel()
+	u := newUnsaltedUser(t, access.Token{User: "root"})
+	var used []byte
+	u.hasher.derive = func(password string, salt []byte) rights.PasswordKey {
+		used = salt
+		return fastKey(password, salt)
+	}
+	_, err := u.Login(t.Context(), new(Request), u.g, "nobody", "secret")
+	require.Equal(t, rpc.CodeDenied, errcode.Of(err))
+	require.GreaterOrEqual(t, len(used), 16)
+}
