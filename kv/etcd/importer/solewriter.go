@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/once"
 	"github.com/ledgerkv/ledgerkv/internal/api/paging"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -64,7 +65,11 @@ func (w *writer) readKeys(ctx context.Context, ops []model.Op) ([]model.Compare,
 	for _, key := range keys {
 		reads = append(reads, model.Range(model.RangeOptions{From: key, To: slices.Concat(key, []byte{0}), KeysOnly: true}))
 	}
-	found, err := w.session.Txn(ctx, model.Do(reads...))
+	var found model.TxnResult
+	err := once.RetryUncertain(ctx, func() (err error) {
+		found, err = w.session.Txn(ctx, model.Do(reads...))
+		return err
+	})
 	if err != nil {
 		return nil, err
 	}
