@@ -354,6 +354,7 @@ func TestHelpOfEveryVerb(t *testing.T) {
 			require.Contains(t, e[0], "@ "+v.Name)
 		}
 	}
+	require.Contains(t, run("table", "rows", "--help").out, "ledgerkv table rows users --index email ann@example.com")
 	r := run("version")
 	require.Contains(t, r.out, fmt.Sprintf("format %d", node.HighestFormat))
 	require.Contains(t, run("version", "-o", "json").out, fmt.Sprintf(`"format": %d`, node.HighestFormat))

@@ -40,7 +40,7 @@ func (p *Program) verbHelp(v *Verb, below []Verb, flags *flag.FlagSet, w io.Writ
 	if len(v.Examples) > 0 {
 		fmt.Fprint(w, "\nExamples:\n")
 		for _, e := range v.Examples {
-			fmt.Fprintf(w, "  # %s\n  %s\n", e[1], strings.ReplaceAll(e[0], "@", p.Name))
+			fmt.Fprintf(w, "  # %s\n  %s\n", e[1], strings.ReplaceAll(e[0], "@ ", p.Name+" "))
 		}
 	}
 	flagHelp(flags, w)

@@ -44,7 +44,7 @@ func (p *Program) verbManPage(v *Verb, name, version string) string {
 		m.macro(".SH EXAMPLES")
 	}
 	for _, e := range v.Examples {
-		m.verbatim("# " + e[1] + "\n" + strings.ReplaceAll(e[0], "@", p.Name))
+		m.verbatim("# " + e[1] + "\n" + strings.ReplaceAll(e[0], "@ ", p.Name+" "))
 	}
 	m.macro(".SH EXIT STATUS")
 	exits := v.exits()

@@ -31,7 +31,8 @@ func streamDeadVerb() cli.Verb {
 		Name: "stream dead", Args: "NAME CONSUMER", Min: 2, Max: 2,
 		Short: "list the dead letters of workers",
 		Long: `Prints the messages of the stream NAME on which the workers of CONSUMER have given up, one per line:
-ID, offset, attempts, the time and error of the last attempt, and body.
+ID, offset, attempts, the time and error of the last attempt, and body. --timeout applies to each
+request.
 
 ` + jobLinesHelp,
 		Examples: [][2]string{{"@ stream dead emails sender", "print the dead letters"}},
