@@ -16,6 +16,9 @@ type localReads struct{ *Store }
 // serveLocalReads lets txscope find localReads. A copy of a Store has to call it again.
 func (s *Store) serveLocalReads() { s.embeddedDB = txscope.NewEmbedded(s, localReads{s}) }
 
+// EntryLimit implements txscope.Local.
+func (s localReads) EntryLimit() int { return s.replica.MaxBody() }
+
 // ReadInto implements txscope.Local.
 func (s localReads) ReadInto(ctx context.Context, r *txscope.Read, at GetOptions) (err error) {
 	switch {

@@ -6,6 +6,7 @@ import (
 	"iter"
 	"slices"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/txn"
@@ -29,44 +30,66 @@ func prefetchKeys[K any](t *core, tx *txn.Tx, keys []K) {
 }
 
 // PutAll is like a Put of each row in turn, but reads what the indexes need in a few round trips. It
-// takes all rows from the sequence before it writes the first, so they must not share memory that the
-// sequence reuses.
+// takes all rows from the sequence before it writes the first, unless they exceed a transaction's limits.
+// It ends the sequence once the transaction has failed. For any number of rows, use [Bound.Load].
 func (t *Table[K, V]) PutAll(tx *txn.Tx, rows iter.Seq2[K, V]) {
 	putSequence(t.core, tx, pointersTo(rows))
 }
 
 func putSequence[K any](t *core, tx *txn.Tx, rows iter.Seq2[K, any]) {
-	var storeKeys [][]byte
-	var values []any
-	for key, value := range rows {
-		storeKey, err := storeKeyOf(t, key)
-		if err != nil {
-			tx.Fail(err)
-			return
+	tx.Fail(t.putAll(tx, func(yield func(encodedRow, error) bool) {
+		for key, value := range rows {
+			var row encodedRow
+			var err error
+			row.storeKey, err = storeKeyOf(t, key)
+			if err == nil {
+				row.data, err = t.encodePut(row.storeKey, value, PutOptions{})
+			}
+			if !yield(row, err) {
+				return
+			}
 		}
-		storeKeys = append(storeKeys, storeKey)
-		values = append(values, value)
-	}
-	tx.Fail(t.putAll(tx, storeKeys, values))
+	}))
 }
 
-func (t *core) putAll(tx *txn.Tx, storeKeys [][]byte, values []any) error {
-	if prefetches(tx) {
-		rows := make([]encodedRow, len(storeKeys))
-		for i, storeKey := range storeKeys {
-			data, _ := t.encode(storeKey, values[i]) // The put reports an error.
-			rows[i] = encodedRow{storeKey: storeKey, data: data}
+func (t *core) putAll(tx *txn.Tx, rows iter.Seq2[encodedRow, error]) error {
+	if err := tx.Err(); err != nil {
+		return err
+	}
+	var waiting []encodedRow
+	full := txscope.EntryLimit(tx.Internal().DB)
+	size := 0
+	for row, err := range rows {
+		if err != nil {
+			return err
 		}
-		if err := t.prefetchPuts(tx, rows); err != nil {
+		row.data = bytes.Clone(row.data) // A custom codec may return the row's own memory.
+		waiting = append(waiting, row)
+		size += len(row.storeKey) + len(row.data)
+		if size <= full && len(waiting) <= kvlimit.MaxOps {
+			continue
+		}
+		// Only the transaction can tell whether it is too large, because rows may replace each other.
+		if err := t.putEach(tx, waiting); err != nil {
+			return err
+		}
+		waiting = nil
+		size = 0
+	}
+	return t.putEach(tx, waiting)
+}
+
+func (t *core) putEach(tx *txn.Tx, rows []encodedRow) error {
+	if err := t.prefetchPuts(tx, rows); err != nil {
+		return err
+	}
+	for _, row := range rows {
+		put := func() error { return t.putChecked(tx, row.storeKey, row.data, putOptions{}) }
+		if err := tx.Internal().Write(t.name, put); err != nil {
 			return err
 		}
 	}
-	for i, storeKey := range storeKeys {
-		if err := t.put(tx, storeKey, values[i], PutOptions{}); err != nil {
-			return err
-		}
-	}
-	return nil
+	return tx.Err()
 }
 
 // prefetchPuts reads ahead for puts of these rows.

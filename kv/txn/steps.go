@@ -26,7 +26,7 @@ type steps struct {
 	bytes int
 	// dependent is set if the current step can't share a commit with the earlier ones.
 	dependent bool
-	// replaced are the writes that the current step has replaced, and granted counts its leases.
+	// replaced are the writes that the entries had before the current step, and granted counts its leases.
 	replaced []replacedWrite
 	granted  int
 	// cleared are the ranges that the current step has deleted.
@@ -45,14 +45,12 @@ type steps struct {
 type replacedWrite struct {
 	entry *entry
 	write write
-	// first is set for the step's first write to the entry.
-	first bool
 }
 
 // savepoint is the state of a Tx when a step began.
 type savepoint struct {
 	appends, spans, required, onCommit int
-	checks, visits, streamReads        int
+	checks, visits, streamReads, bytes int
 	cleared                            intervals
 	lastRead                           *entry
 }
@@ -92,7 +90,7 @@ func (s *steps) Begin() {
 	s.before = savepoint{
 		appends: len(tx.appends), spans: len(tx.spans), required: len(tx.required), onCommit: len(tx.onCommit),
 		checks: tx.checks, visits: tx.visits, cleared: tx.buffer.cleared, lastRead: tx.nesting.lastRead.Load(),
-		streamReads: len(tx.streamReads),
+		streamReads: len(tx.streamReads), bytes: tx.bytes,
 	}
 	s.batch.Begin()
 }
@@ -151,6 +149,7 @@ func (s *steps) undo() {
 	tx.streamReads = tx.streamReads[:s.before.streamReads]
 	tx.required = tx.required[:s.before.required]
 	tx.onCommit = tx.onCommit[:s.before.onCommit]
+	tx.bytes = s.before.bytes
 	tx.checks = s.before.checks
 	tx.visits = s.before.visits
 	tx.revokes = nil
@@ -162,8 +161,6 @@ func (s *steps) undo() {
 func (s *steps) hidesEffect(r replacedWrite) bool {
 	e := r.entry
 	switch {
-	case !r.first:
-		return false
 	case r.write.lease != 0 && r.write.lease != e.lease:
 		// The put fails if its lease has ended, unless that is from Grant and would be replaced.
 		return !slices.ContainsFunc(s.tx.grants, func(g grant) bool { return g.id == r.write.lease })
@@ -217,8 +214,11 @@ func (tx *Tx) set(e *entry, w write) {
 		}
 		e.lastStep = s.number
 		s.bytes += len(w.value) - len(e.value)
-		s.replaced = append(s.replaced, replacedWrite{e, e.write, first})
+		if first {
+			s.replaced = append(s.replaced, replacedWrite{e, e.write})
+		}
 	}
+	tx.grow(w.size(e.key) - e.write.size(e.key))
 	e.write = w
 }
 

@@ -139,6 +139,7 @@ func (s *steps) rebase() bool {
 	tx.appends = tx.appends[s.before.appends:]
 	tx.required = tx.required[s.before.required:]
 	tx.onCommit = tx.onCommit[s.before.onCommit:]
+	tx.measure()
 	tx.newest = model.Item{} // The keys of the early commit are newer, so they reveal a restore.
 	return true
 }

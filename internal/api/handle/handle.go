@@ -54,6 +54,17 @@ func (h *Handle) IsEmbedded() bool {
 	return r != nil && r.replica.Load() != nil
 }
 
+// EntryLimit implements txscope.Local.
+func (h *Handle) EntryLimit() int {
+	var store model.DB
+	if r := h.likelyRoute(); r != nil {
+		if replica := r.replica.Load(); replica != nil {
+			store = replica.Store
+		}
+	}
+	return txscope.EntryLimit(store)
+}
+
 // WhileOpen is kv.Store.WhileOpen. The handle of a client just calls do.
 func (h *Handle) WhileOpen(ctx context.Context, do func(context.Context) error) error {
 	if h.registry.host == nil {

@@ -47,6 +47,9 @@ const (
 	MaxValueBytes = 4<<20 - 8<<10
 )
 
+// LargestEntryBytes is MaxEntryBytes for a store with the largest segments.
+const LargestEntryBytes = 16<<20 - 64
+
 // Limits of reservations. They are part of the format of log entries, so they cannot be configured.
 const (
 	// MaxReservationTTL is the longest Reservation.TTL.

@@ -38,6 +38,8 @@ const (
 type Local interface {
 	// ReadInto is Read.From.
 	ReadInto(ctx context.Context, r *Read, at model.GetOptions) error
+	// EntryLimit is the function of that name.
+	EntryLimit() int
 }
 
 // localOf returns nil for a wrapper, even if that embeds a store, because it has to see every read.

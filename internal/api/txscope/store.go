@@ -4,6 +4,7 @@ import (
 	"context"
 	"reflect"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -59,6 +60,22 @@ func IsEmbedded(db model.DB) bool {
 	}
 	_, ok := inner.(interface{ isEmbedded() })
 	return ok
+}
+
+// EntryLimit returns the size in bytes above which db refuses a transaction. Only a replica knows its segment size, so
+// for a remote store that is the limit of any store.
+func EntryLimit(db model.DB) int {
+	var local Local
+	switch db := unwrap(db).(type) {
+	case Router:
+		local = db
+	case interface{ localFor(any) Local }:
+		local = db.localFor(db)
+	}
+	if local == nil {
+		return kvlimit.LargestEntryBytes
+	}
+	return local.EntryLimit()
 }
 
 // IsRemote reports whether db is known to be a client.

@@ -184,3 +184,13 @@ func FuzzParse(f *testing.F) {
 		require.Positive(t, len(txn.Compares)+len(txn.Success)+len(txn.Failure))
 	})
 }
+
+func TestAnEndlessLineIsNotReadToItsEnd(t *testing.T) {
+	for _, word := range []string{"a ", strings.Repeat("a", 4<<20) + " "} {
+		const size = 2 * script.MaxBytes
+		in := strings.NewReader("then put " + strings.Repeat(word, size/len(word)))
+		_, err := script.Parse(in)
+		require.ErrorContains(t, err, "line 1: ")
+		require.Greater(t, in.Len(), size/4)
+	}
+}

@@ -12,6 +12,9 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/base/text"
 )
 
+// maxWords is far more than any valid line has, so that shorter lines get an error about their operation.
+const maxWords = 1024
+
 // word is a word of a line.
 type word struct {
 	text   string
@@ -31,6 +34,7 @@ type lines struct {
 // comment where a word would begin. After the last line it returns io.EOF.
 func (l *lines) next() ([]word, error) {
 	var out []word
+	size := 0
 	l.number = l.in.Place().Line
 	if _, err := l.in.Peek(); err != nil {
 		return nil, err
@@ -58,6 +62,13 @@ func (l *lines) next() ([]word, error) {
 			return nil, err
 		}
 		out = append(out, w)
+		size += len(w.text)
+		switch {
+		case size > MaxBytes: // Parse refuses the line, whatever follows.
+			return out, nil
+		case len(out) > maxWords:
+			return nil, fmt.Errorf("found more than %d words: put a word that contains spaces in double quotes", maxWords)
+		}
 	}
 }
 
