@@ -17,7 +17,7 @@ var _ DB = (*Store)(nil)
 // methods, such as [txn.Tx.Get], [txn.Tx.Range], [txn.Tx.Put], [txn.Tx.Delete] and [txn.Tx.Append].
 type Tx = txn.Tx
 
-// ErrConditionFailed means that a condition of Tx.Require does not hold. Nothing was written.
+// ErrConditionFailed means that a condition of Tx.Require does not hold. The transaction was not committed.
 var ErrConditionFailed = txn.ErrConditionFailed
 
 // Update runs fn in a strictly serializable transaction, and commits the writes exactly once if fn

@@ -97,17 +97,29 @@ func endedBy(ctx context.Context, err error) bool {
 // that conflicted with a writer, or nil.
 func (tx *Tx) gaveUp(conflicted *Tx, cause error) error {
 	var where string
-	outcome := "; nothing was written"
 	if conflicted != nil {
 		where = conflicted.contended()
 	}
-	if tx.nesting.everCommitted() {
-		outcome = "; only its nested writes were committed"
+	var outcome string
+	if !fault.Is(cause, once.ErrUncertain) {
+		outcome = "; " + fault.NotCommitted
 	}
-	if fault.Is(cause, once.ErrUncertain) {
-		outcome = ""
+	return keylog.Errorf("txn: gave up after %d conflicts%s%s: %w",
+		tx.contention.conflicts, where, outcome, fault.Reason(cause))
+}
+
+// limitClaim replaces an error's claim that nothing was done. That is true of one request, but the function of an
+// Update may have written without its Tx, which Update can't notice. Other errors stay as they are, as does the
+// function's own, because programs may compare them.
+func (tx *Tx) limitClaim(err error) error {
+	if err == nil || tx.readOnly || tx.ownError || fault.Is(err, once.ErrUncertain) {
+		return err
 	}
-	return keylog.Errorf("txn: gave up after %d conflicts%s%s: %w", tx.contention.conflicts, where, outcome, cause)
+	text := fault.Text(err)
+	if strings.Contains(text, fault.NotCommitted) || fault.Text(fault.Reason(fault.Contain(err))) == text {
+		return err
+	}
+	return fmt.Errorf("%w; %s", fault.Reason(err), fault.NotCommitted)
 }
 
 // contended returns a phrase that names the keys on which an attempt has conflicted. The result of a

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -55,6 +56,33 @@ func TestGivingUpNamesTheContendedKey(t *testing.T) {
 				require.Regexp(f, want, err.Error(), end)
 				require.Equal(f, end == "commit", errors.Is(err, once.ErrUncertain), end)
 			}
+		}
+	})
+}
+
+func TestAnErrorSaysNothingAboutWritesOutsideTheTx(t *testing.T) {
+	withStore(t, []string{"text"}, func(f fixture) {
+		for name, fail := range map[string]func(tx *txn.Tx, cancel func()){
+			"conflict": func(tx *txn.Tx, cancel func()) {
+				_, _ = tx.Get(b("outside"))
+				f.do(model.Add(b("outside"), 1))
+				time.AfterFunc(time.Second, cancel)
+			},
+			"condition":      func(tx *txn.Tx, _ func()) { tx.Require(model.Version(b("missing")).Greater(0)) },
+			"invalid write":  func(tx *txn.Tx, _ func()) { tx.Put(nil, nil) },
+			"refused commit": func(tx *txn.Tx, _ func()) { tx.Add(b("text"), 1) },
+		} {
+			f.do(model.Put(b("text"), b("no counter")))
+			ctx, cancel := context.WithCancel(f.ctx)
+			err := txn.Update(ctx, f.db, func(tx *txn.Tx) error {
+				f.do(model.Add(b("outside"), 1))
+				tx.Put(b("inside"), nil)
+				fail(tx, cancel)
+				return nil
+			})
+			cancel()
+			require.ErrorContains(f, err, "the transaction was not committed", name)
+			require.NotContains(f, err.Error(), "nothing was", name)
 		}
 	})
 }

@@ -62,8 +62,6 @@ type nesting struct {
 	// lastRead begins the list of the entries that were read; see entry.previousRead.
 	lastRead  atomic.Pointer[entry]
 	hasWrites atomic.Bool
-	// earlier is set if a nested Update has committed during an earlier attempt.
-	earlier bool
 
 	mu     sync.Mutex
 	writes []nestedWrite
@@ -96,8 +94,6 @@ func (n *nesting) committed() []nestedWrite {
 	defer n.mu.Unlock()
 	return n.writes
 }
-
-func (n *nesting) everCommitted() bool { return n.earlier || len(n.committed()) > 0 }
 
 // report passes committed writes to the parents.
 func (p parents) report(writes []nestedWrite) {
