@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"runtime/debug"
 	"slices"
 	"strings"
@@ -17,6 +18,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/stream/internal/tally"
+	"github.com/ledgerkv/ledgerkv/kv/stream/internal/workers"
 	"github.com/ledgerkv/ledgerkv/kv/txn"
 )
 
@@ -49,14 +51,22 @@ func (e *handlerError) Unwrap() error { return e.error }
 
 // handlePage commits the messages of a page, in as few transactions as possible.
 func (in *instance) handlePage(ctx context.Context, p page) error {
-	for rest := p.messages; len(rest) > 0; {
+	rest := p.messages
+	var delayed error
+	if i := slices.IndexFunc(rest, workers.HasDelay); i >= 0 && !in.opts.IgnoreDelays {
+		// This is no failure of the handler, because OnFailure would then drop the message.
+		delayed = fault.Permanent(fmt.Sprintf("stream: offset %d of %q has a delay, and Consume can't wait for it; "+
+			"use Work, or set Options.IgnoreDelays to handle it at once", rest[i].Offset, in.id.stream))
+		rest = rest[:i]
+	}
+	for len(rest) > 0 {
 		handled, err := in.handleBatch(ctx, p.generation, rest[:min(len(rest), in.batchSize)])
 		if err != nil {
 			return err
 		}
 		rest = rest[handled:]
 	}
-	return nil
+	return delayed
 }
 
 // handleBatch moves the consumer past the first messages of a batch, and returns how many. That is 0

@@ -39,6 +39,9 @@ type Message = model.Message
 // ([GapError]). To move past a failing message, set Options.OnFailure. To move past missing
 // messages, set Options.OnGap.
 //
+// Consume can't wait for a delay of [After] or [At]. It commits the messages before a delayed one, records an
+// error and returns it, even if the delay is over. Use [Typed.Work] for such a stream, or set Options.IgnoreDelays.
+//
 // Each call of Consume with the same stream and name is an instance of the same consumer. One
 // instance is active at a time, and the others wait. tx.Context() is canceled when the instance
 // stops being active. Once the next instance has become active, the previous instance can commit

@@ -18,7 +18,7 @@
 //
 // For a handler that only changes the store, use [Consume]. One transaction commits the handler's writes together
 // with the consumer's new offset, so those writes happen exactly once. The handler runs again if that transaction does
-// not commit, so effects outside tx can happen more than once.
+// not commit, so effects outside tx can happen more than once. Consume fails at a message with a delay.
 //
 //	err := stream.Consume(ctx, db, "orders", "billing", func(tx *kv.Tx, msg stream.Message) error {
 //		tx.Add([]byte("billed"), 1)

@@ -33,6 +33,9 @@ type Options struct {
 	// consumer starts at the oldest message that the stream retains. To move an existing consumer,
 	// use ResetConsumer.
 	StartAtEnd bool
+	// IgnoreDelays makes the consumer handle a message with a delay of [After] or [At] at once, as a consumer that
+	// only records the jobs of workers should. By default the consumer fails at such a message.
+	IgnoreDelays bool
 
 	// OnFailure is called for a message whose handling has failed MaxAttempts times; cause is the
 	// last error. OnFailure runs in a new transaction, which has none of the handler's writes. If

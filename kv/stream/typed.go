@@ -165,8 +165,8 @@ func Header(name, value string) AppendOption {
 	return AppendOption{header: &model.Header{Name: name, Value: value}}
 }
 
-// After keeps workers from handling the message until delay has passed since its Message.Time. Other
-// readers, including Consume, see the message at once.
+// After keeps workers from handling the message until delay has passed since its Message.Time. [Consume] fails at
+// such a message, unless [Options.IgnoreDelays] is set. Plain reads of the stream return it at once.
 //
 // Until it is due, a delayed message does not hold up later messages of its key. It never overtakes earlier
 // ones that have no delay. It runs before those appended after it was due, unless a quota refuses its copy.

@@ -44,6 +44,13 @@ func planDelay(m *model.Message, now time.Time) (due int64, replaced *logDelay, 
 	return end.UnixMicro() + 1, replaced, nil
 }
 
+// HasDelay reports whether a message was appended for a later time, or has an invalid delay. It reads no clock, so the
+// answer does not depend on how late the message is read.
+func HasDelay(m model.Message) bool {
+	delay, at, err := parseDelay(&m)
+	return err != nil || delay > 0 || at.After(m.Time)
+}
+
 // parseDelay returns the longest delay and the latest due time in a message's headers.
 func parseDelay(m *model.Message) (longest time.Duration, latest time.Time, err error) {
 	for _, h := range m.Headers {
