@@ -68,36 +68,41 @@ func ExampleTyped_Periodic() {
 	// Output: context deadline exceeded
 }
 
-func remind(tx *kv.Tx, to string) error {
-	_, err := tx.Get([]byte("reminding/" + to))
-	if !errors.Is(err, kv.ErrNotFound) {
-		return err
+var syncs = stream.New[string]("syncs")
+
+var syncUser = func(context.Context, string) error { return nil }
+
+func requestSync(tx *kv.Tx, user string) error {
+	key := []byte("sync-requested/" + user)
+	if _, err := tx.Get(key); !errors.Is(err, kv.ErrNotFound) {
+		return err // nil if a job is waiting
 	}
-	tx.Put([]byte("reminding/"+to), nil)
-	emails.Append(tx, Email{To: to, Text: "Reminder"})
+	tx.Put(key, nil)
+	syncs.Append(tx, user, stream.Key(user)) // one job at a time for each user
 	return nil
 }
 
-// A key in the store keeps a second job from being appended while the first is unfinished.
+func handleSync(ctx context.Context, db kv.DB, job stream.Job[string]) error {
+	if _, err := db.Delete(ctx, []byte("sync-requested/"+job.Value)); err != nil {
+		return stream.Snooze(time.Second) // a dead letter would leave the key behind
+	}
+	return syncUser(ctx, job.Value) // reads the user's present state
+}
+
+// A key in the store keeps a second job from being appended while the first has yet to start.
 func Example_uniqueJobs() {
 	ctx, db, done := exampleStore()
 	defer done()
-	handle := func(ctx context.Context, job stream.Job[Email]) error {
-		return job.Commit(ctx, func(tx *kv.Tx) error {
-			tx.Delete([]byte("reminding/" + job.Value.To))
-			return nil
-		})
-	}
-	remindAnn := func() {
-		check(kv.Update(ctx, db, func(tx *kv.Tx) error { return remind(tx, "ann") }))
-		info, err := db.Stream("emails").Info(ctx)
+	trigger := func() {
+		check(kv.Update(ctx, db, func(tx *kv.Tx) error { return requestSync(tx, "ann") }))
+		info, err := db.Stream("syncs").Info(ctx)
 		check(err)
 		fmt.Println("jobs appended:", info.Next)
 	}
-	remindAnn()
-	remindAnn()
-	check(handle(ctx, stream.NewTestJob(db, Email{To: "ann"})))
-	remindAnn()
+	trigger()
+	trigger()
+	check(handleSync(ctx, db, stream.NewTestJob(db, "ann")))
+	trigger()
 	// Output:
 	// jobs appended: 1
 	// jobs appended: 1
