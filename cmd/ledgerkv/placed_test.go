@@ -154,6 +154,7 @@ func (p *placedTour) streamsAndTables() {
 	p.prints("stream retention q --keep-for 7d", "")
 	p.prints("stream seek q reader 0 -o json", `"offset": 0`)
 	p.prints("stream consumers q", "reader")
+	p.prints("stream rekey q reader -o json", `"changed": false`)
 	p.prints("stream forget q reader -o json", `"deleted": 1`)
 	p.prints("stream trim q 1", "")
 	p.prints("stream delete q -o json", `"deleted": 1`)

@@ -28,6 +28,7 @@ func TestStreamVerbs(t *testing.T) {
 	s.checkStreamTxn()
 	s.checkRetention()
 	s.checkConsumers(c)
+	s.checkSharedKeysAreReported()
 	s.checkLongList(c)
 	s.checkTrim()
 	s.checkDeadLetters(c)
@@ -200,4 +201,18 @@ func (s session) checkDeadLetters(c *client.Client) {
 	require.Empty(t, s.good("stream", "dead", "jobs", "w"))
 	stop()
 	<-ended
+}
+
+func (s session) checkSharedKeysAreReported() {
+	for _, name := range []string{"a", "b"} {
+		s.good("put", "@consumers/old@"+name+"/offset", `{"generation":0,"offset":0}`) // as release 0.12 writes it
+	}
+	warning := s.run("stream", "consumers", "old").err
+	require.Contains(s.t, warning, `the consumers a and b of "old" get the same idempotency keys`)
+	require.Contains(s.t, warning, " stream rekey old b ")
+	require.Contains(s.t, s.good("stream", "rekey", "old", "b"), "later messages")
+	require.Empty(s.t, s.run("stream", "consumers", "old").err)
+	for _, name := range []string{"a", "b"} {
+		s.good("stream", "forget", "old", name)
+	}
 }

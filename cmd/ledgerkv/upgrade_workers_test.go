@@ -47,8 +47,7 @@ type sharedConsumer struct {
 	rejected                []string
 }
 
-// TestWorkersShareAConsumer lets each side schedule for both, and take over from the other after a SIGKILL.
-func TestWorkersShareAConsumer(t *testing.T) {
+func newSharedConsumer(t *testing.T) *sharedConsumer {
 	require.NotEmpty(t, *releasedWorker, "pass the programs with -released-worker and -worker")
 	m := &members{session: session{t: t}, dir: t.TempDir(), base: freeBase(t)}
 	m.server(1, "n1")
@@ -58,10 +57,21 @@ func TestWorkersShareAConsumer(t *testing.T) {
 	var err error
 	c.db, err = client.Open(client.Options{Endpoints: []string{c.endpoint}})
 	require.NoError(t, err)
-	defer c.db.Close()
+	t.Cleanup(func() { c.db.Close() })
+	return c
+}
 
-	c.start("released")
-	for turn, sides := range [][2]string{{"released", "new"}, {"new", "released"}, {"released", "new"}} {
+// TestWorkersShareAConsumer lets each side create the consumer, schedule for both, and take over from the other after
+// a SIGKILL.
+func TestWorkersShareAConsumer(t *testing.T) {
+	t.Run("released first", func(t *testing.T) { shareAConsumer(t, "released", "new") })
+	t.Run("new first", func(t *testing.T) { shareAConsumer(t, "new", "released") })
+}
+
+func shareAConsumer(t *testing.T, first, second string) {
+	c := newSharedConsumer(t)
+	c.start(first)
+	for turn, sides := range [][2]string{{first, second}, {second, first}, {first, second}} {
 		scheduler, other := sides[0], sides[1]
 		c.await(scheduler+" schedules alone", func(i stream.ConsumerInfo) bool {
 			return i.Active == scheduler && i.Instances == 1
@@ -81,25 +91,117 @@ func TestWorkersShareAConsumer(t *testing.T) {
 		}
 		c.await(scheduler+" still schedules", func(i stream.ConsumerInfo) bool { return i.Active == scheduler })
 		t.Logf("%s has scheduled: %d jobs so far, commits by %v", scheduler, c.jobs, c.read("by/"))
+		if turn == 0 {
+			require.Equal(t, first == "new", c.hasOwnKey(rejected), "whether the key includes the consumer")
+		}
 		if turn == 2 {
+			c.resendDeadLetters()
 			return
 		}
 
 		gate := fmt.Sprint("gate-", turn)
 		c.enqueue(gate)
-		victim := c.running[scheduler]
-		victim.line(t, "holding "+gate)
-		victim.signal(t, syscall.SIGKILL)
-		victim.end(t)
-		_, err := c.db.Put(patient(t), []byte(gate), nil)
-		require.NoError(t, err)
+		c.running[scheduler].line(t, "holding "+gate)
+		c.kill(scheduler)
+		c.open(gate)
 	}
 }
 
-func (c *sharedConsumer) start(side string) {
+// TestWorkersShareAConsumerAfterARollback runs the sides in turn. The released one may refuse only a job whose key it
+// can't know.
+func TestWorkersShareAConsumerAfterARollback(t *testing.T) {
+	t.Run("Work", func(t *testing.T) {
+		c := newSharedConsumer(t)
+		c.start("new")
+		dead := c.append(sharedTask{Kind: "rejected"})
+		c.append(sharedTask{Kind: "held", Gate: "gate"})
+		c.running["new"].line(t, "holding gate")
+		c.await("a dead letter", func(i stream.ConsumerInfo) bool { return i.Dead == 1 })
+		c.kill("new")
+		c.start("released")
+		c.running["released"].logged(t, "upgrade this program")
+
+		c.open("gate")
+		c.start("new")
+		c.await("the job has ended", func(i stream.ConsumerInfo) bool { return i.Lag == 0 })
+		c.kill("new")
+		c.start("released")
+		c.resendDeadLetters()
+		require.True(t, c.hasOwnKey(dead))
+		c.await("the old keys are back", func(i stream.ConsumerInfo) bool { return i.OldKeys })
+	})
+	t.Run("Consume", func(t *testing.T) {
+		c := newSharedConsumer(t)
+		c.append(sharedTask{Kind: "rejected"})
+		c.start("new", "-consume")
+		c.await("a failure", func(i stream.ConsumerInfo) bool { return i.Failures > 0 })
+		c.kill("new")
+		c.start("released", "-consume")
+		c.running["released"].logged(t, "reset or delete the consumer")
+
+		require.NoError(t, stream.MoveConsumer(patient(t), c.db, "tasks", "shared", 1))
+		c.append(sharedTask{})
+		c.start("released", "-consume")
+		c.await("it runs with the old keys", func(i stream.ConsumerInfo) bool { return i.Offset == 2 && i.OldKeys })
+		c.checkKeys()
+	})
+}
+
+func (c *sharedConsumer) kill(side string) {
+	c.running[side].signal(c.t, syscall.SIGKILL)
+	c.running[side].end(c.t)
+}
+
+func (c *sharedConsumer) open(gate string) {
+	_, err := c.db.Put(patient(c.t), []byte(gate), nil)
+	require.NoError(c.t, err)
+}
+
+// append adds one job, which check does not expect, and returns its ID.
+func (c *sharedConsumer) append(task sharedTask) string {
+	c.jobs++
+	task.ID = strconv.Itoa(c.jobs)
+	require.NoError(c.t, kv.Update(patient(c.t), c.db, func(tx *kv.Tx) error {
+		stream.New[sharedTask]("tasks").Append(tx, task)
+		return nil
+	}))
+	return task.ID
+}
+
+// resendDeadLetters lets the dead letters fail again, and checks their keys.
+func (c *sharedConsumer) resendDeadLetters() {
+	resent, err := stream.ResendAll(patient(c.t), c.db, "tasks", "shared", nil)
+	require.NoError(c.t, err)
+	c.await("the letters are dead again", func(i stream.ConsumerInfo) bool { return i.Dead == uint64(resent) })
+	c.checkKeys()
+}
+
+// checkKeys checks that all attempts at a job have had one idempotency key.
+func (c *sharedConsumer) checkKeys() {
+	seen := map[string]bool{}
+	for name := range c.read("keys/") {
+		id, _, _ := strings.Cut(name, "/")
+		require.False(c.t, seen[id], "job %s has had two keys", id)
+		seen[id] = true
+	}
+	require.Len(c.t, seen, c.jobs)
+}
+
+// hasOwnKey reports whether a job has had the key that includes the consumer.
+func (c *sharedConsumer) hasOwnKey(id string) bool {
+	number, _ := strconv.ParseUint(id, 10, 64)
+	page, err := c.db.ReadStream(patient(c.t), "tasks", kv.StreamReadOptions{Offset: number - 1, Limit: 1})
+	require.NoError(c.t, err)
+	message := page.Messages[0]
+	message.Consumer = "shared"
+	_, found := c.read("keys/" + id + "/")[message.IdempotencyKey()]
+	return found
+}
+
+func (c *sharedConsumer) start(side string, flags ...string) {
 	program := map[string]string{"released": *releasedWorker, "new": *currentWorker}[side]
-	c.running[side] = startCommand(c.t, exec.Command(program,
-		"-endpoint", c.endpoint, "-instance", side, "-max-attempts", strconv.Itoa(sharedAttempts)))
+	flags = append(flags, "-endpoint", c.endpoint, "-instance", side, "-max-attempts", strconv.Itoa(sharedAttempts))
+	c.running[side] = startCommand(c.t, exec.Command(program, flags...))
 }
 
 func (c *sharedConsumer) await(what string, holds func(stream.ConsumerInfo) bool) {
@@ -180,6 +282,7 @@ func (c *sharedConsumer) check() {
 	require.Equal(c.t, c.order, c.read("order/"), "the order of each key")
 	require.Equal(c.t, c.snoozed, c.read("snoozed/"), "the snoozes of each job")
 	require.Empty(c.t, c.read("early/"), "the delayed jobs that ran early")
+	c.checkKeys()
 }
 
 // read returns the keys with a prefix, without it.

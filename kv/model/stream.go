@@ -20,11 +20,14 @@ var (
 )
 
 // Message is a message of a stream. The store sets Store, Stream, Offset, Revision and Time; an
-// append ignores any values that you put in those fields.
+// append ignores any values that you put in those fields, and in Consumer.
 type Message struct {
 	// Store is the name of the store from which the message was read.
 	Store  string
 	Stream string
+	// Consumer is the consumer that [Message.IdempotencyKey] includes. Package kv/stream sets it. It is empty after a
+	// plain read, and for a consumer that has the keys of release 0.12.
+	Consumer string
 	// Offset is the message's position in its stream. Offsets start at 0 and have no gaps.
 	Offset uint64
 	// Revision is the revision of the transaction that appended the message.

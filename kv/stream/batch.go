@@ -144,7 +144,7 @@ func (in *instance) commit(ctx context.Context, generation uint64, batch []Messa
 			batch = batch[:in.batchSize]
 		}
 		handled = len(batch) // The handler may panic.
-		handled, err = in.handle(in, tx, cloneMessages(batch), commitEarly)
+		handled, err = in.handle(in, tx, in.forHandler(batch, r), commitEarly)
 		if handled == early {
 			return errCommittedEarly
 		}
@@ -245,6 +245,15 @@ func (in *instance) protect(call func() error) (err error) {
 		}
 	}()
 	return call()
+}
+
+// forHandler returns copies of messages, with the idempotency keys that a record gives them.
+func (in *instance) forHandler(batch []Message, r *record) []Message {
+	batch = cloneMessages(batch)
+	for i := range batch {
+		r.KeysFrom.Apply(&batch[i], in.id.name)
+	}
+	return batch
 }
 
 // cloneMessages returns a deep copy, so that a handler that modifies a message receives the original

@@ -110,6 +110,7 @@ func consume(ctx context.Context, db model.DB, id consumerID, opts Options, hand
 		if err := pause.await(ctx); err != nil {
 			return err
 		}
+		id.warnOfSharedKeys(ctx, db, log)
 		return c.campaign(ctx)
 	}
 	if embedded, ok := db.(closingDB); ok {

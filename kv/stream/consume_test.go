@@ -138,7 +138,8 @@ func TestFailuresOfTheStoreDoNotCountAgainstAMessage(t *testing.T) {
 				return f.db.Txn(ctx, txn)
 			}).start(stream.Options{MaxAttempts: 1, OnFailure: stream.Skip}, forward)
 			c := f.await(failing)
-			require.Equal(f, failure.Error(), c.Error)
+			require.Equal(f, strings.Replace(failure.Error(), "nothing was done", "the transaction was not committed", 1),
+				c.Error)
 			require.Zero(f, c.Failures)
 			require.Zero(f, f.await(caughtUp).Skipped)
 			require.Equal(f, []string{"a", "b"}, f.bodies("out"))

@@ -62,6 +62,9 @@ type ConsumerInfo struct {
 	Delayed, Retrying, Dead uint64
 	// Paused reports that the consumer gets no messages, because of [Pause] or until [ResumeAll].
 	Paused bool
+	// OldKeys reports that new messages get the idempotency keys of release 0.12. Two such consumers of a stream get
+	// the same keys; see [Rekey].
+	OldKeys bool
 }
 
 // Consumers yields the consumers of a stream, or of all streams if stream is "". The consumers are
@@ -142,7 +145,7 @@ func describe(item model.Item, running instances, info model.StreamInfo) Consume
 		Error: r.Error, Failures: r.Failures, FailingSince: r.FailingSince,
 		Workers: consumerkeys.OfWorkers(item.Value),
 		Delayed: running.parked.Delayed, Retrying: running.parked.Retrying, Dead: running.parked.Dead,
-		Paused: running.parked.Paused,
+		Paused: running.parked.Paused, OldKeys: err == nil && r.KeysFrom == consumerkeys.NoMessages,
 	}
 	if err != nil {
 		c.Error = errorText(err)
@@ -233,6 +236,9 @@ func (id consumerID) reset(ctx context.Context, db model.DB, to position) error 
 		r, err := id.get(tx) // A missing or invalid record is replaced. Other errors fail tx.
 		if err == errOfWorkers {
 			return errors.New("stream: the consumer is being deleted, or taken over by Work; nothing was changed")
+		}
+		if errors.Is(err, model.ErrNotFound) {
+			r = newRecord(to)
 		}
 		r.moveTo(to)
 		id.put(tx, r)

@@ -104,7 +104,7 @@ func (in *instance) giveUp(ctx context.Context, generation uint64, batch []Messa
 		pending = pendingLetters{split: r.Split}
 		r.moveTo(position{generation, offset + 1})
 		r.Skipped++
-		return in.opts.OnFailure(tx, cloneMessages(batch[:1])[0], cause)
+		return in.opts.OnFailure(tx, in.forHandler(batch[:1], r)[0], cause)
 	})
 	if errors.Is(err, model.ErrTooLarge) && len(pending.large) > 0 {
 		err = in.transact(ctx, func(tx *txn.Tx, r *record) error {

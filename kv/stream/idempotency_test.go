@@ -23,6 +23,10 @@ func TestTheIdempotencyKeyHasAFixedFormula(t *testing.T) {
 	require.Equal(t, "14e2fc2ed00409cf003f6706367ad998", m.IdempotencyKey())
 	m.Headers = []model.Header{{Name: "@ledgerkv/tick", Value: "ID@2000-01-01T00:01:00Z f8a71270ca2b05db"}}
 	require.Equal(t, "8aa90842bf4d25be6b3ec9b41e483d75", m.IdempotencyKey())
+	m.Consumer = "c"
+	require.Equal(t, "60c92adee961065aadc1fec1fb251e85", m.IdempotencyKey())
+	m.Headers = nil
+	require.Equal(t, "ca7878eb8611e7b0bfa08a7d4640f93a", m.IdempotencyKey())
 }
 
 func TestEveryReaderAndAttemptGetsTheSameIdempotencyKey(t *testing.T) {
@@ -36,6 +40,7 @@ func TestEveryReaderAndAttemptGetsTheSameIdempotencyKey(t *testing.T) {
 		require.NoError(f, err)
 		require.Equal(f, want.IdempotencyKey(), waited.Fetched[0].Messages[0].IdempotencyKey())
 
+		want.Consumer = "c"
 		keys := make(chan string, 10)
 		f.db = struct{ kv.DB }{f.db} // A wrapper hides the store's name.
 		f.work(stream.WorkOptions{MaxAttempts: 2}, func(_ context.Context, job intJob) error {

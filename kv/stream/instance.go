@@ -112,7 +112,7 @@ func (in *instance) load(ctx context.Context) error {
 			if err != nil {
 				return err
 			}
-			r.position = position{info.Generation, info.First}
+			r = newRecord(position{info.Generation, info.First})
 			if in.opts.StartAtEnd {
 				r.Offset = info.Next
 			}

@@ -28,8 +28,8 @@ type committer interface {
 	Commit(context.Context, func(*txn.Tx) error) error
 }
 
-// IdempotencyKey returns a key that is unique among stores, and the same in every attempt at the job; see
-// [model.Message.IdempotencyKey].
+// IdempotencyKey returns a key that is unique among consumers and stores, and the same in every attempt at the job;
+// see [model.Message.IdempotencyKey].
 func (j Job[T]) IdempotencyKey() string { return j.Message.IdempotencyKey() }
 
 // Commit is like txn.Update, but its transaction also acknowledges the message. Of all attempts at a

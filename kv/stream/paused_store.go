@@ -113,7 +113,7 @@ func (p *storePause) createConsumer(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		p.consumer.put(tx, record{position: position{info.Generation, info.Next}})
+		p.consumer.put(tx, newRecord(position{info.Generation, info.Next}))
 		return nil
 	})
 }

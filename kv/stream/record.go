@@ -74,10 +74,17 @@ type record struct {
 	Stalls uint `json:"stalls,omitzero"`
 	// Split is set once the first half of the message is a dead letter.
 	Split bool `json:"split,omitzero"`
+
+	KeysFrom consumerkeys.KeysFrom `json:"keys_from,omitzero"`
 }
 
+// newRecord returns the record of a new consumer.
+func newRecord(p position) record { return record{position: p, KeysFrom: consumerkeys.AllMessages} }
+
 // moveTo sets the position, and forgets the failures at the previous one.
-func (r *record) moveTo(p position) { *r = record{position: p, Skipped: r.Skipped} }
+func (r *record) moveTo(p position) {
+	*r = record{position: p, Skipped: r.Skipped, KeysFrom: r.KeysFrom}
+}
 
 // fail notes the error with which an attempt has ended.
 func (r *record) fail(cause error) {
@@ -103,10 +110,12 @@ var errBadRecord = fault.Permanent("stream: invalid consumer record; reset or de
 func decodeRecord(item model.Item) (record, error) {
 	var r record
 	var required struct{ Offset *uint64 }
-	if json.Unmarshal(item.Value, &r) != nil || json.Unmarshal(item.Value, &required) != nil || required.Offset == nil {
+	value := consumerkeys.Unguarded(item.Value)
+	if json.Unmarshal(value, &r) != nil || json.Unmarshal(value, &required) != nil || required.Offset == nil {
 		return record{}, fmt.Errorf("%w: expected JSON with an offset in key %q, found %.40q",
 			errBadRecord, item.Key, item.Value)
 	}
+	r.KeysFrom = r.KeysFrom.In(item)
 	return r, nil
 }
 
@@ -124,6 +133,13 @@ func (id consumerID) get(tx *txn.Tx) (record, error) {
 
 func (id consumerID) put(tx *txn.Tx, r record) {
 	value, err := json.Marshal(r)
-	tx.Fail(err)
+	if err != nil {
+		tx.Fail(err)
+		return
+	}
+	attempted := r.Failures > 0 || r.Interrupted || r.Trial
+	if attempted && r.KeysFrom != consumerkeys.NoMessages {
+		value = consumerkeys.Guarded(value)
+	}
 	tx.Put(id.recordKey(), value)
 }

@@ -132,7 +132,8 @@ func TestDeadLettersOfDelayedMessagesExpire(t *testing.T) {
 			stream.New[int]("in").Append(tx, 1, stream.After(time.Second), stream.At(time.Now()), stream.Header("a", "b"))
 			return nil
 		}))
-		f.start(stream.Options{MaxAttempts: 1, OnFailure: stream.DeadLetter("dead")}, failOn(f.bodies("in")[0]))
+		opts := stream.Options{MaxAttempts: 1, OnFailure: stream.DeadLetter("dead"), IgnoreDelays: true}
+		f.start(opts, failOn(f.bodies("in")[0]))
 		f.await(caughtUp)
 		require.Contains(f, f.messages("dead")[0].Headers, kv.Header{Name: "a", Value: "b"})
 		dead := f.db.Stream("dead")

@@ -159,6 +159,7 @@ func TestWorkRetriesInKeyOrderAndKeepsDeadLetters(t *testing.T) {
 		stop()
 
 		original := f.messages("in")[0]
+		original.Consumer = "c"
 		f.expire()
 		dead := f.deadJobs()
 		require.Equal(f, original, dead[0].Message)

@@ -76,7 +76,7 @@ func TestReplacedWritesDoNotCountTowardTheSize(t *testing.T) {
 
 func TestAStoreWithLargerSegmentsTakesLargerUpdates(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		larger := func(_ int, o *kv.HostOptions) { o.Groups[0].SegmentSize = 24 << 20 }
+		larger := func(_ int, o *kv.HostOptions) { o.Groups[0].SegmentSize = 32 << 20 }
 		c := kvtest.NewWith(t, 1, kvtest.Options{Configure: larger})
 		for _, db := range []model.DB{c.Store(0), c.Client()} {
 			require.NoError(t, txn.Update(t.Context(), db, func(tx *txn.Tx) error {

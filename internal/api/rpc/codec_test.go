@@ -105,6 +105,7 @@ func possible(v reflect.Value) {
 	}
 	if m, ok := v.Addr().Interface().(*model.Message); ok { // The client knows its store.
 		m.Store = ""
+		m.Consumer = ""
 	}
 	if page, ok := v.Addr().Interface().(*StreamPage); ok {
 		for i := range page.Messages {

@@ -34,6 +34,7 @@ type consumerJSON struct {
 	Delayed      uint64    `json:"delayed"`
 	Dead         uint64    `json:"dead"`
 	Paused       bool      `json:"paused"`
+	OldKeys      bool      `json:"old_keys,omitempty"`
 }
 
 func streamConsumersVerb() cli.Verb {
@@ -46,7 +47,10 @@ messages the consumer is behind. ERROR shows any known error that blocks the con
 workers, RETRYING, DELAYED and DEAD count the messages that they have set aside. The column
 PAUSED appears if any consumer is paused, and a last line says so if the whole store is. INSTANCES
 omits workers that sleep until their next job (see stream.WorkOptions.SleepAfter in the Go API), so
-0 is normal while no job is ready to run.` + connect.WorkHelp,
+0 is normal while no job is ready to run.
+
+Consumers of one stream that get the same idempotency keys are reported on standard error, with the
+"stream rekey" command that changes that.` + connect.WorkHelp,
 		Examples: [][2]string{
 			{"@ stream consumers orders", "print the consumers of a stream"},
 			{"@ stream consumers -o json", "print all consumers as JSON"},
@@ -60,9 +64,11 @@ omits workers that sleep until their next job (see stream.WorkOptions.SleepAfter
 					return err
 				}
 				all = append(all, consumerJSON{x.Stream, x.Name, x.Offset, x.Lag, x.Skipped, x.Instances, x.Active,
-					x.Error, x.Failures, x.FailingSince.UTC(), x.Workers, x.Retrying, x.Delayed, x.Dead, x.Paused})
+					x.Error, x.Failures, x.FailingSince.UTC(), x.Workers, x.Retrying, x.Delayed, x.Dead, x.Paused,
+					x.OldKeys})
 				w.Progress("read %d consumers", len(all))
 			}
+			defer warnOfSharedKeys(call, all)
 			if out == output.JSON {
 				return output.WriteJSON(call.Out, map[string]any{"consumers": all})
 			}

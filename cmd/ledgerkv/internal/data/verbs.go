@@ -19,7 +19,7 @@ func StreamVerbs() []cli.Verb {
 		streamAppendVerb(), streamTailVerb(), streamListVerb(), streamInfoVerb(), streamRetentionVerb(),
 		streamTrimVerb(), streamDeleteVerb(), streamConsumersVerb(), streamSeekVerb(), streamForgetVerb(),
 		streamJobsVerb(), streamRetryVerb(), streamCancelVerb(), streamPauseVerb(), streamResumeVerb(),
-		streamDeadVerb(), streamResendVerb(), streamDiscardVerb(), streamPeriodicVerb(),
+		streamDeadVerb(), streamResendVerb(), streamDiscardVerb(), streamRekeyVerb(), streamPeriodicVerb(),
 		logAppendVerb(), logGetVerb(), logTailVerb(), benchVerb(),
 	}
 }

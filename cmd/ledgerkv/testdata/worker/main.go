@@ -19,6 +19,7 @@ var (
 	endpoint    = flag.String("endpoint", "", "the address of a node")
 	instance    = flag.String("instance", "", "the name of this instance")
 	maxAttempts = flag.Int("max-attempts", 0, "the attempts of a job")
+	consume     = flag.Bool("consume", false, "run Consume instead of Work, and fail for a job of the kind rejected")
 )
 
 type task struct {
@@ -38,12 +39,24 @@ func main() {
 	if err != nil {
 		log.Fatal(err)
 	}
+	if *consume {
+		log.Fatal(stream.Consume(context.Background(), db, "tasks", "shared", func(tx *kv.Tx, msg stream.Message) error {
+			t, err := stream.New[task]("tasks").Decode(msg)
+			if err != nil {
+				return err
+			}
+			return errors.Join(noteKey(context.Background(), db, t, msg.IdempotencyKey()), newResults[t.Kind])
+		}))
+	}
 	opts := stream.WorkOptions{
 		Instance: *instance, Concurrency: 4, MaxAttempts: *maxAttempts, Timeout: time.Hour, TTL: 2 * time.Second,
 		Backoff: func(int) time.Duration { return 50 * time.Millisecond },
 	}
 	log.Fatal(stream.New[task]("tasks").Work(context.Background(), db, "shared", opts,
 		func(ctx context.Context, job stream.Job[task]) error {
+			if err := noteKey(ctx, db, job.Value, job.IdempotencyKey()); err != nil {
+				return err
+			}
 			if err := perform(ctx, db, job); err != nil {
 				return err
 			}
@@ -92,6 +105,11 @@ func performNew(ctx context.Context, db kv.DB, t task) error {
 		return err
 	}
 	return result
+}
+
+func noteKey(ctx context.Context, db kv.DB, t task, key string) error {
+	_, err := db.Put(ctx, []byte("keys/"+t.ID+"/"+key), nil)
+	return err
 }
 
 func note(ctx context.Context, db kv.DB, key string) error {

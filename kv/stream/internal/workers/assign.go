@@ -68,6 +68,7 @@ func (m *member) needsRound() bool {
 
 func (s *scheduler) claimsOf(m *member) *claimList {
 	list := &claimList{Generation: s.state.Generation, Claims: make([]claim, len(m.jobs))}
+	list.More.KeysFrom = s.record.KeysFrom
 	for i, j := range m.jobs {
 		list.Claims[i] = claim{j.claim, j.Offset, j.ID, j.Size, j.Due, j.Attempts + 1, j.trial}
 		if s.isCanceled(j) {
@@ -108,7 +109,7 @@ func (s *scheduler) assign() {
 	var members []*member
 	for _, m := range s.members {
 		state.MaxGrants -= len(m.jobs)
-		if !m.alive || m.stopping() {
+		if !m.alive || m.stopping() || (s.needsCopies(m) && !s.canPark()) {
 			continue
 		}
 		members = append(members, m)
@@ -120,6 +121,10 @@ func (s *scheduler) assign() {
 	s.plan = policy.Assign(state)
 	for _, grant := range s.plan.Grants {
 		m := members[grant.Instance]
+		if grant.Job == policy.NextFresh && s.needsCopies(m) && !s.copyForKey(s.ready.fresh[0]) {
+			s.round.changed = true // The next round plans again.
+			continue
+		}
 		m.changed = true
 		m.tookParked = grant.Job != policy.NextFresh
 		s.state.LastClaim++

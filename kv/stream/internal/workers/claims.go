@@ -6,6 +6,7 @@ import (
 
 	"github.com/vmihailenco/msgpack/v5"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/consumerkeys"
 	"github.com/ledgerkv/ledgerkv/kv/stream/internal/workers/policy"
 )
 
@@ -32,6 +33,8 @@ type claimList struct {
 type moreClaims struct {
 	// Canceled has the numbers of the claims whose handlers are to be interrupted.
 	Canceled []uint64 `msgpack:",omitempty"`
+	// KeysFrom is that of the record. It applies to the messages that are not parked.
+	KeysFrom consumerkeys.KeysFrom `msgpack:",omitempty"`
 }
 
 func (l *claimList) encode() []byte { return append(encodeCompact(l), encode(&l.More)...) }
@@ -47,6 +50,8 @@ type outcome struct {
 	Result policy.Result
 	Error  string
 	Snooze time.Duration `msgpack:"-"`
+	// Interrupted is set if the result is Returned, although the handler may have been called.
+	Interrupted bool `msgpack:"-"`
 }
 
 // report is what an executor tells the scheduler.
@@ -64,6 +69,10 @@ type moreReport struct {
 	Grace time.Duration `msgpack:",omitempty"`
 	// Exact replaces the results of outcomes, and has the durations of the snoozed ones.
 	Exact []exactResult `msgpack:",omitempty"`
+	// Interrupted has the indexes of the outcomes with that flag.
+	Interrupted []int `msgpack:",omitempty"`
+	// ReadsKeysFrom is set unless the executor is of release 0.12.
+	ReadsKeysFrom bool `msgpack:",omitempty"`
 }
 
 type exactResult struct {
@@ -78,6 +87,9 @@ func (r *report) add(o outcome) {
 	if o.Result == policy.Snoozed {
 		r.More.Exact = append(r.More.Exact, exactResult{Index: len(r.Outcomes), Result: o.Result, Snooze: o.Snooze})
 	}
+	if o.Interrupted {
+		r.More.Interrupted = append(r.More.Interrupted, len(r.Outcomes))
+	}
 	r.Outcomes = append(r.Outcomes, o)
 }
 
@@ -89,6 +101,11 @@ func decodeReport(key, value []byte) (r report, err error) {
 		if 0 <= exact.Index && exact.Index < len(r.Outcomes) {
 			r.Outcomes[exact.Index].Result = exact.Result
 			r.Outcomes[exact.Index].Snooze = exact.Snooze
+		}
+	}
+	for _, i := range r.More.Interrupted {
+		if 0 <= i && i < len(r.Outcomes) {
+			r.Outcomes[i].Interrupted = true
 		}
 	}
 	return r, err

@@ -27,6 +27,7 @@ func parts(size int) int { return (size + partBytes - 1) / partBytes }
 type Consumer struct {
 	DB     model.DB
 	Stream string
+	Name   string
 	Keys   Keys
 	// Origin remembers the store behind DB; see storeName.
 	Origin *openbatch.Origin
@@ -121,6 +122,7 @@ func (c Consumer) readParked(
 		if len(data) == t.Size && decode(nil, data, &b) == nil {
 			found[t.ID] = &model.Message{Store: store, Stream: c.Stream, Offset: t.Offset, Revision: b.Revision,
 				Time: time.Unix(0, b.Time), Key: b.Key, Headers: b.Headers, Body: b.Body}
+			c.restoreKey(found[t.ID])
 		}
 	}
 	return found, nil

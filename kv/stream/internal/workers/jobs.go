@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/consumerkeys"
 	"github.com/ledgerkv/ledgerkv/internal/api/paging"
 	"github.com/ledgerkv/ledgerkv/kv/coord"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -36,6 +37,7 @@ type view struct {
 	Consumer
 	revision model.Revision
 	state    state
+	keysFrom consumerkeys.KeysFrom
 	// stream describes the stream at that revision or a later one.
 	stream model.StreamInfo
 }
@@ -61,6 +63,7 @@ func (c Consumer) view(ctx context.Context) (view, error) {
 		return v, err
 	}
 	v.state.resume(r)
+	v.keysFrom = r.KeysFrom
 	v.stream, err = c.streamInfo(ctx)
 	if v.state.Generation == 0 { // The workers have stopped before the stream was created.
 		v.state.Generation = v.stream.Generation
@@ -248,6 +251,9 @@ func (l *lister) emit(ctx context.Context, t ticket, job Unfinished) error {
 			return err
 		}
 		m = found[t.Offset]
+		if m != nil {
+			l.keysFrom.Apply(m, l.Name)
+		}
 	} else {
 		found, err := l.readParked(ctx, l.revision, []ticket{t})
 		if err != nil {
@@ -297,6 +303,7 @@ func (l *lister) listStream(ctx context.Context) error {
 			if !l.state.inStream(l.state.Generation, m.Offset) || l.isListed(m.Offset, 0) || !l.wants(job.State) {
 				continue
 			}
+			l.keysFrom.Apply(&m, l.Name)
 			if err := l.emitMessage(detach(m), job); err != nil {
 				return err
 			}

@@ -91,6 +91,8 @@ type record struct {
 	Error        string    `json:"error,omitzero"`
 	FailingSince time.Time `json:"failing_since,omitzero"`
 	Work         *progress `json:"work"`
+
+	KeysFrom consumerkeys.KeysFrom `json:"keys_from,omitzero"`
 }
 
 // progress is the part of a record that only workers have.
@@ -101,7 +103,8 @@ type progress struct {
 	Deleting bool   `json:"deleting,omitzero"`
 }
 
-const format = 1
+// The values of state.Format. Their layout is the same, but release 0.12 refuses guardedFormat; see idempotency.go.
+const format, guardedFormat = 1, 2
 
 // state is what the next scheduler needs besides the claims.
 type state struct {

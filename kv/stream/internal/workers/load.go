@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/consumerkeys"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/kv/coord"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -88,7 +89,7 @@ func (s *scheduler) loadState(ctx context.Context) (reset bool, err error) {
 		return err == nil && s.state.resume(s.record), err
 	}
 	info, err := s.streamInfo(ctx)
-	s.record = record{Generation: info.Generation, Offset: &info.First}
+	s.record = record{Generation: info.Generation, Offset: &info.First, KeysFrom: consumerkeys.AllMessages}
 	if s.StartAtEnd {
 		s.record.Offset = &info.Next
 	}
@@ -97,7 +98,8 @@ func (s *scheduler) loadState(ctx context.Context) (reset bool, err error) {
 
 func decodeState(stored model.OpResult) (state, error) {
 	s := state{Format: format}
-	if stored.Found && (decode(stored.Item.Key, stored.Item.Value, &s) != nil || s.Format != format) {
+	damaged := stored.Found && decode(stored.Item.Key, stored.Item.Value, &s) != nil
+	if damaged || (s.Format != format && s.Format != guardedFormat) {
 		return s, fault.Permanent(fmt.Sprintf(
 			"stream: expected format %d in key %q; upgrade this program, or delete the consumer",
 			format, stored.Item.Key))
@@ -106,11 +108,12 @@ func decodeState(stored model.OpResult) (state, error) {
 }
 
 func decodeRecord(item model.Item) (r record, _ error) {
-	if json.Unmarshal(item.Value, &r) != nil || r.Offset == nil {
+	if json.Unmarshal(consumerkeys.Unguarded(item.Value), &r) != nil || r.Offset == nil {
 		return r, fault.Permanent(fmt.Sprintf(
 			"stream: expected JSON with an offset in key %q, found %.40q; reset or delete the consumer",
 			item.Key, item.Value))
 	}
+	r.KeysFrom = r.KeysFrom.In(item)
 	if r.Work != nil && r.Work.Deleting {
 		return r, errDeleting
 	}

@@ -37,7 +37,7 @@ func (c *dueCursor) include(key []byte, due int64) {
 // copyMessage moves a job's message from the window into keys.
 func (s *scheduler) copyMessage(j *job) {
 	m := j.message
-	data := encodeCompact(&body{m.Revision, m.Time.UnixNano(), m.Key, m.Headers, m.Body})
+	data := encodeCompact(&body{m.Revision, m.Time.UnixNano(), m.Key, s.headersOfCopy(j), m.Body})
 	s.leaveWindow(j)
 	s.state.LastID++
 	s.keepCanceled(j, s.state.LastID)

@@ -140,6 +140,9 @@ func (e *executor) prepare(ctx context.Context, seen model.Revision, list claimL
 			a.Message = parked[c.ID]
 			a.outcome = outcome{Claim: c.Number, Result: policy.Failed, Error: lostCopyText}
 		}
+		if a.Message != nil && c.ID == 0 {
+			list.More.KeysFrom.Apply(a.Message, e.Name)
+		}
 		if a.Message != nil {
 			a.due = time.UnixMicro(max(c.Due, a.Message.Time.UnixMicro()))
 			removeDelay(a.Message)

@@ -119,6 +119,7 @@ func (s *scheduler) summarize() {
 		end = j.Offset + 1
 	}
 	s.state.Open = runs
+	s.state.Format = s.neededFormat()
 	low := s.state.low()
 	s.record.Generation = s.state.Generation
 	s.record.Offset = &low

@@ -306,6 +306,7 @@ func (s *scheduler) turn(ctx context.Context) error {
 	for s.plan.Limited && s.probeEntrySize(ctx) {
 		s.assign()
 	}
+	s.copyClaimed()
 	s.parkEarly()
 	s.parkBlocked()
 	s.postponeBlocked()

@@ -340,6 +340,7 @@ func (w *world) reportOf(e *modelExecutor) model.Op {
 func (w *world) join() *modelExecutor {
 	e := &modelExecutor{id: w.random.Uint64()}
 	e.report = report{Concurrency: 2, Limit: pick(w, 2, 3), More: moreReport{Grace: modelGrace}}
+	e.report.More.ReadsKeysFrom = pick(w, true, true, true, false)
 	w.write(model.Put(w.Keys.numbered(memberDir, e.id), nil),
 		model.Put(w.Keys.numbered(claimsDir, e.id), new(claimList).encode()), w.reportOf(e))
 	w.executors = append(w.executors, e)
