@@ -189,9 +189,8 @@ func (q queue) await(ctx context.Context, p place) error {
 		}
 		switch {
 		case !at.Queued:
-			return &model.InvalidError{
-				Field: "key", Problem: fmt.Sprintf("%q was deleted", p.key), Err: model.ErrSessionEnded,
-			}
+			return &model.InvalidError{Field: "lease", Err: model.ErrSessionEnded,
+				Problem: fmt.Sprintf("%d has ended during the wait, or its key %q was deleted", q.session.id, p.key)}
 		case at.Ahead == nil:
 			return nil
 		}

@@ -3,6 +3,8 @@ package model
 import (
 	"errors"
 	"fmt"
+
+	"github.com/ledgerkv/ledgerkv/internal/base/redact"
 )
 
 var (
@@ -50,9 +52,13 @@ type InvalidError struct {
 	Err error
 }
 
-// Error returns a message with Field and Problem.
+// Error returns a message with Field and Problem. It shortens the long keys, names and values that they quote.
 func (e *InvalidError) Error() string {
-	return fmt.Sprintf("kv: invalid request: %s: %s; nothing was done", e.Field, e.Problem)
+	kind := "invalid request: "
+	if e.Err == ErrLeaseNotFound || e.Err == ErrSessionEnded { // The request itself was right.
+		kind = ""
+	}
+	return fmt.Sprintf("kv: %s%s: %s; nothing was done", kind, redact.Shorten(e.Field), redact.Shorten(e.Problem))
 }
 
 // Unwrap returns Err.
