@@ -26,7 +26,7 @@ func (c *Client) RevisionAgo(ctx context.Context, age time.Duration) (Revision, 
 	silent := silentEndpoints(nodes)
 	nodes = slices.DeleteFunc(nodes, func(n NodeStatus) bool { return n.replica(c.opts.Group) == nil })
 	if len(nodes) == 0 {
-		return 0, fmt.Errorf("%w: no node that answers has %q%s", ErrNoGroup, c.opts.Group, silent)
+		return 0, fmt.Errorf("%w: no node that answers has %.256q%s", ErrNoGroup, c.opts.Group, silent)
 	}
 	answers := make([]rpc.RevisionAtResult, len(nodes))
 	errs := make([]error, len(nodes))

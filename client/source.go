@@ -257,7 +257,7 @@ func (s *Source) belongs(p *provider) bool {
 func (s *Source) withProvider(ctx context.Context, group string, read func(*rpc.Conn) error) error {
 	p := s.providers[group]
 	if p == nil {
-		return fmt.Errorf("%w: Source.Describe has not named %q", ErrNoGroup, group)
+		return fmt.Errorf("%w: Source.Describe has not named %.256q", ErrNoGroup, group)
 	}
 	return s.retry(ctx, func() (bool, error) {
 		failure := read(p.stream.Conn())

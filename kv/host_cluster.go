@@ -10,6 +10,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
+	"github.com/ledgerkv/ledgerkv/internal/serve/observe"
 	"github.com/ledgerkv/ledgerkv/internal/store/clusterinfo"
 	"github.com/ledgerkv/ledgerkv/internal/store/errcode"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
@@ -84,7 +85,7 @@ func (h *Host) CreateGroup(ctx context.Context, g NewGroup) (GroupInfo, error) {
 		return GroupInfo{}, err
 	}
 	var info GroupInfo
-	err = h.administer(ctx, rpc.VerbCreateGroup, "", fmt.Sprintf("%+v", g), func() error {
+	err = h.administer(ctx, rpc.VerbCreateGroup, "", observe.DescribeGroup(g), func() error {
 		if h.whyNeeded(g.Name) != "" {
 			return fmt.Errorf("kv: %w: %q", ErrGroupExists, g.Name)
 		}

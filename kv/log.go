@@ -76,7 +76,7 @@ func (h *Host) Log(name string) *Log {
 	case g.Group == nil && g.Err == nil && h.isReplacing(name):
 		return &Log{err: fmt.Errorf("kv: group %q is being replaced; call Host.Log again: %w", name, ErrNotReady)}
 	case g.Name == "":
-		return &Log{err: fmt.Errorf("kv: %w: %q; add kv.LogGroup to the groups in the options, or call "+
+		return &Log{err: fmt.Errorf("kv: %w: %.256q; add kv.LogGroup to the groups in the options, or call "+
 			"Host.CreateGroup", ErrNoGroup, name)}
 	case g.Err != nil:
 		return &Log{err: g.Err}
@@ -106,7 +106,7 @@ func (h *Host) isReplacing(name string) bool {
 // errors; see [Host.Log].
 func (s *Store) CommitLog(name string) *Log {
 	if s.host == nil {
-		return &Log{err: fmt.Errorf("kv: %w: %q; a store from Attach has no logs", ErrNoGroup, name)}
+		return &Log{err: fmt.Errorf("kv: %w: %.256q; a store from Attach has no logs", ErrNoGroup, name)}
 	}
 	return s.host.Log(name)
 }

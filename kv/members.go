@@ -11,6 +11,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/base/clock"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
+	"github.com/ledgerkv/ledgerkv/internal/serve/observe"
 	"github.com/ledgerkv/ledgerkv/internal/store/clusterinfo"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -76,7 +77,8 @@ func (s *Store) ChangeMembers(ctx context.Context, changes []MemberChange, seen 
 		return ConfigurationEntry{}, err
 	}
 	var entry ConfigurationEntry
-	err := s.host.administer(ctx, rpc.VerbChange, s.group.Name(), fmt.Sprintf("%+v", changes), func() (err error) {
+	what := observe.DescribeMembers(changes)
+	err := s.host.administer(ctx, rpc.VerbChange, s.group.Name(), what, func() (err error) {
 		entry, err = s.group.ChangeMembers(ctx, changes, seen)
 		return err
 	})
@@ -115,7 +117,7 @@ func (h *Host) changeMembers(ctx context.Context, changes []MemberChange, seen *
 		groups = append(groups, g.Group)
 	}
 	var entry ConfigurationEntry
-	err := h.administer(ctx, rpc.VerbChange, "", fmt.Sprintf("%+v", changes), func() (err error) {
+	err := h.administer(ctx, rpc.VerbChange, "", observe.DescribeMembers(changes), func() (err error) {
 		if seen != nil {
 			entry, err = changeMembersIfSeen(ctx, h.Node(), groups, changes, seen)
 		} else if err = h.Node().ChangeMembers(ctx, changes); err == nil && len(groups) > 0 {

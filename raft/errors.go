@@ -51,7 +51,7 @@ type ChangeError struct {
 
 // Error describes the change and why it was refused.
 func (e *ChangeError) Error() string {
-	return fmt.Sprintf("raft: can't %s %q (change %d): %s; nothing was done",
+	return fmt.Sprintf("raft: can't %s %.256q (change %d): %s; nothing was done",
 		e.Change.Kind, string(e.Change.ID), e.Position, e.Reason)
 }
 

@@ -46,7 +46,7 @@ func parseRight(text string) (Right, error) {
 	for name := range strings.SplitSeq(text, ",") {
 		i := slices.Index(rightNames[:], strings.TrimSpace(name))
 		if i < 0 {
-			return 0, fmt.Errorf("expected one or more of %s, separated by commas, found %q",
+			return 0, fmt.Errorf("expected one or more of %s, separated by commas, found %.256q",
 				strings.Join(rightNames[:], ", "), name)
 		}
 		all |= 1 << i

@@ -68,7 +68,7 @@ func quoted(s string, ambiguous func(string) bool) string {
 func ParseRule(text string) (Rule, error) {
 	rule, err := parseRule(text)
 	if err != nil {
-		return Rule{}, fmt.Errorf("the rule %q: %w", text, err)
+		return Rule{}, fmt.Errorf("the rule %.256q: %w", text, err)
 	}
 	return rule, nil
 }
@@ -96,7 +96,7 @@ func parseRule(text string) (r Rule, err error) {
 	case rest == "" || rest == ":":
 		return r, nil
 	case r.Rights&(Members|Admin) != 0 || r.Rights&(Read|Write) == 0:
-		return r, fmt.Errorf("expected no keys after the group, as %v does not apply to keys, found %q",
+		return r, fmt.Errorf("expected no keys after the group, as %v does not apply to keys, found %.256q",
 			r.Rights&^(Read|Write), rest[1:])
 	}
 	return r, r.parseKeys(rest[1:])
@@ -132,7 +132,7 @@ func (r *Rule) parseKeys(text string) error {
 	case key.quoted && rest == "*":
 		r.setPrefix(key.text)
 	case rest != "":
-		return fmt.Errorf("expected nothing after the key except an optional *, found %q", rest)
+		return fmt.Errorf("expected nothing after the key except an optional *, found %.256q", rest)
 	case !key.quoted && strings.HasSuffix(key.text, "*"):
 		r.setPrefix(strings.TrimSuffix(key.text, "*"))
 	default:
@@ -161,7 +161,7 @@ func word(text, separator string) (w ruleWord, rest string, err error) {
 		w.text, err = strconv.Unquote(quoted)
 		w.quoted, rest = true, text[len(quoted):]
 		if err == nil && separator != "" && rest != "" && !strings.HasPrefix(rest, separator) {
-			err = fmt.Errorf("expected %s behind %s, found %q", separator, quoted, rest)
+			err = fmt.Errorf("expected %s behind %s, found %.256q", separator, quoted, rest)
 		}
 		return w, rest, err
 	}

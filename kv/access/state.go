@@ -358,7 +358,7 @@ func checkName(what, name string) error {
 	case len(name) > kvlimit.MaxAccessNameBytes:
 		return fmt.Errorf("%s: expected at most %d bytes, found %d", what, kvlimit.MaxAccessNameBytes, len(name))
 	case !utf8.ValidString(name) || strings.ContainsFunc(name, unicode.IsControl) || strings.TrimSpace(name) != name:
-		return fmt.Errorf("%s: expected text without control characters, and no space at its ends, found %q",
+		return fmt.Errorf("%s: expected text without control characters, and no space at its ends, found %.256q",
 			what, name)
 	}
 	return nil

@@ -28,6 +28,10 @@ func trimmed(err error) bool {
 	return ok
 }
 
+func (g Group) describe() string {
+	return fmt.Sprintf("%q (%s, segments of %d bytes)", g.Name, g.Kind, g.SegmentSize)
+}
+
 // copyGroup extends the group's last chain. It adds the group's finished copy, or notes that one is due. The history
 // stays valid after an error.
 func (r *run) copyGroup(ctx context.Context, s *series, state GroupState) (result GroupResult, err error) {
@@ -40,8 +44,8 @@ func (r *run) copyGroup(ctx context.Context, s *series, state GroupState) (resul
 	case g == nil:
 		return r.addGroup(ctx, s, r.goal(state, new(chain)))
 	case g.Group != state.Group:
-		return result, fmt.Errorf("%w: the group is %+v in the archive and %+v in this cluster",
-			ErrOtherCluster, g.Group, state.Group)
+		return result, fmt.Errorf("%w: the group is %s in the archive and %s in this cluster",
+			ErrOtherCluster, g.Group.describe(), state.Group.describe())
 	}
 	c := last(g.Chains)
 	// This node has yet to learn of the drop, and may have writes that the closed replicas lacked. If a longer,

@@ -90,11 +90,16 @@ func packChunks(chunks statemachine.ChunkSource, fileBytes int, store func([]byt
 	return nil
 }
 
+func (t tip) describe() string {
+	return fmt.Sprintf("entry %d of term %d (position %d, checksum %08x)", t.Index, t.Term, t.Position, t.Checksum)
+}
+
 // addCheckpoint adds a snapshot to a chain whose log has reached it.
 func (c *chain) addCheckpoint(s *copiedSnapshot) error {
 	point := s.point
 	if c.End.Index < point.Index || (c.End.Index == point.Index && c.End != s.end) {
-		return fmt.Errorf("%w: the snapshot ends at %+v, and the log at %+v", ErrOtherCluster, s.end, c.End)
+		return fmt.Errorf("%w: the snapshot ends at %s, and the log at %s",
+			ErrOtherCluster, s.end.describe(), c.End.describe())
 	}
 	point.Oldest = point.Taken
 	point.End = s.end.Position

@@ -66,7 +66,7 @@ func (e *Election) awaitCallback(ctx context.Context, p place) error {
 	}
 	r, err := e.queue.session.Txn(ctx, model.If(p.held()).Then(model.Delete(marker.Key)))
 	if err == nil && !r.Succeeded {
-		err = keylog.Errorf("coord: %w: key %q was deleted", model.ErrSessionEnded, p.key)
+		err = keylog.Errorf("coord: %w: key %.256q was deleted", model.ErrSessionEnded, p.key)
 	}
 	return err
 }
@@ -84,7 +84,7 @@ func (l *Leadership) Proclaim(ctx context.Context, value []byte) error {
 	r, err := l.queue.session.Txn(ctx,
 		model.If(l.Held()).Then(model.PutWith(l.place.key, value, model.PutOptions{Lease: l.queue.session.id})))
 	if err == nil && !r.Succeeded {
-		err = fmt.Errorf("coord: %w: the leadership of %q is over", model.ErrSessionEnded, l.queue.prefix)
+		err = fmt.Errorf("coord: %w: the leadership of %.256q is over", model.ErrSessionEnded, l.queue.prefix)
 	}
 	return err
 }

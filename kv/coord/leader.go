@@ -17,6 +17,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
 	"github.com/ledgerkv/ledgerkv/internal/base/clock"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
+	"github.com/ledgerkv/ledgerkv/internal/base/redact"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -76,7 +77,7 @@ func WhileLeaderWith(
 	c := &candidate{
 		store: underlyingStore(store), name: name, lead: lead, value: bytes.Clone(opts.Value),
 		ttl: cmp.Or(opts.TTL, defaultLeaderTTL),
-		log: cmp.Or(opts.Logger, slog.Default()).With("election", name),
+		log: cmp.Or(opts.Logger, slog.Default()).With("election", redact.Brief(name)),
 	}
 	err := c.validate()
 	if embedded, ok := store.(closingStore); ok && err == nil {

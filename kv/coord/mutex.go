@@ -62,7 +62,7 @@ func NewMutex(s *Session, name string) *Mutex { return &Mutex{queue: newQueue(s,
 // released.
 func (m *Mutex) Lock(ctx context.Context) (Token, error) {
 	if !m.take() {
-		return 0, fmt.Errorf("coord: this Mutex already holds or is waiting for the lock %q", m.queue.prefix)
+		return 0, fmt.Errorf("coord: this Mutex already holds or is waiting for the lock %.256q", m.queue.prefix)
 	}
 	p, err := m.queue.enter(ctx, nil)
 	m.set(p)

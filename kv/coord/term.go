@@ -126,7 +126,7 @@ func parseMarker(marker model.Item) (time.Duration, error) {
 	ttl, err := time.ParseDuration(string(text))
 	if err != nil || ttl < kvlimit.MinLeaseTTL || ttl > maxLeaderTTL {
 		return 0, fault.Permanent(fmt.Sprintf(
-			"coord: expected a leader's token and TTL in key %q, found %.40q; delete the key or use another name",
+			"coord: expected a leader's token and TTL in key %.256q, found %.40q; delete the key or use another name",
 			marker.Key, marker.Value))
 	}
 	return ttl, nil

@@ -70,7 +70,8 @@ func (q queue) enter(
 	if !r.Succeeded { // The put takes the place over from an earlier call, which may still be waiting.
 		found := r.Responses[0].GetResponseRange().Kvs[0]
 		if !line.Has(&kv.Item{Key: found.Key, Lease: kv.LeaseID(found.Lease), Version: uint64(found.Version)}) {
-			return p, nil, status.Errorf(codes.FailedPrecondition, "key %q holds other data; use another lease", p.key)
+			return p, nil, status.Errorf(codes.FailedPrecondition,
+				"key %.256q holds other data; use another lease", p.key)
 		}
 		p.created = found.CreateRevision
 		if header, err = q.set(ctx, p, value); err != nil {

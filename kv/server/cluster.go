@@ -10,6 +10,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
+	"github.com/ledgerkv/ledgerkv/internal/serve/observe"
 	"github.com/ledgerkv/ledgerkv/internal/serve/service"
 	"github.com/ledgerkv/ledgerkv/internal/store/clusterinfo"
 	"github.com/ledgerkv/ledgerkv/kv"
@@ -43,7 +44,7 @@ func (s *Server) serveCluster(
 	result = &rpc.Empty{}
 	switch a := args.(type) {
 	case *rpc.NewGroup:
-		r.Change = fmt.Sprintf("%.1024s", fmt.Sprintf("%+v", *a))
+		r.Change = observe.DescribeGroup(kv.NewGroup(*a))
 		var info kv.GroupInfo
 		info, err = host.CreateGroup(ctx, kv.NewGroup(*a))
 		result = (*rpc.GroupInfo)(&info)
@@ -59,7 +60,7 @@ func (s *Server) serveCluster(
 		r.Change = describeRestore(a)
 		err = restoreGroup(ctx, host, call, a)
 	case *rpc.ChangeArgs:
-		r.Change = fmt.Sprintf("%+v", a.Changes)
+		r.Change = observe.DescribeMembers(changesOf(a))
 		err = changeCluster(ctx, host, a)
 		if lacksCatalog(ctx, err) {
 			err = &rpc.Error{Code: rpc.CodeUnsupported, Field: "cluster", Problem: err.Error()}

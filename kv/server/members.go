@@ -3,13 +3,13 @@ package server
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/base/listen"
+	"github.com/ledgerkv/ledgerkv/internal/serve/observe"
 	"github.com/ledgerkv/ledgerkv/internal/serve/overview"
 	"github.com/ledgerkv/ledgerkv/internal/serve/service"
 	"github.com/ledgerkv/ledgerkv/internal/store/clusterinfo"
@@ -182,8 +182,8 @@ const inviteWait = 3 * time.Second
 func (h handler) change(
 	ctx context.Context, r *service.Request, g service.Group, args *rpc.ChangeArgs,
 ) (rpc.Message, error) {
-	r.Change = fmt.Sprintf("%+v", args.Changes)
 	changes := changesOf(args)
+	r.Change = observe.DescribeMembers(changes)
 	if err := clusterinfo.CheckAddresses(h.membersOf(g.Replica.Members().Configuration), changes); err != nil {
 		return nil, err
 	}

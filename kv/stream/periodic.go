@@ -17,6 +17,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/api/tickmark"
 	"github.com/ledgerkv/ledgerkv/internal/base/clock"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
+	"github.com/ledgerkv/ledgerkv/internal/base/redact"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/stream/internal/tally"
 	"github.com/ledgerkv/ledgerkv/kv/txn"
@@ -67,7 +68,7 @@ func (s *Typed[T]) Periodic(
 	ctx context.Context, db model.DB, name string, schedule Schedule,
 	value func(tick time.Time) T, opts ...AppendOption,
 ) error {
-	log := slog.With("stream", s.name, "periodic", name)
+	log := slog.With("stream", redact.Brief(s.name), "periodic", redact.Brief(name))
 	err := consumerID{s.name, name}.validate()
 	if interval, ok := schedule.(every); ok && interval <= 0 {
 		err = errors.Join(err, invalid("schedule", "expected a positive interval, found %v", time.Duration(interval)))

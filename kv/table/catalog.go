@@ -41,9 +41,9 @@ func (t *core) readCatalog(from source) (catalog, error) {
 	}
 	empty, err := isEmpty(from, t.rows)
 	if err == nil && !empty {
-		err = fmt.Errorf("table %s: %w: it is %+v here and %+v in the store; "+
+		err = fmt.Errorf("table %s: %w: it is %s here and %s in the store; "+
 			"declare the stored encoding (see table.Codec), or copy the rows to a new table",
-			t.name, ErrEncodingMismatch, t.encoding(), c.Encoding)
+			t.name, ErrEncodingMismatch, describeEncoding(t.encoding()), describeEncoding(c.Encoding))
 	}
 	c.Encoding = encoding{}
 	c, _ = c.WithVersion(t.version().Version) // The last version's names belong to its encoding.
@@ -279,4 +279,8 @@ func (t *core) checkEncodingAt(from source, written model.Revision) error {
 	}
 	ctx, db := from.store()
 	return from.fail(t.checkEncoding(ctx, db, written))
+}
+
+func describeEncoding(e encoding) string {
+	return fmt.Sprintf("the codec %q with keys of %q and values of %q", e.Codec, e.Key, e.Value)
 }

@@ -29,7 +29,7 @@ func (t *Table[K, V]) DropIndex(ctx context.Context, db model.DB, name string) e
 func (t *core) dropIndex(ctx context.Context, db model.DB, name string) error {
 	dropped, err := t.drop(ctx, db, func(index string, _ indexRecord) bool { return isVersionOf(index, name) })
 	if err == nil && dropped == 0 {
-		err = fmt.Errorf("table %s: the store has no index %q: %w", t.name, name, model.ErrNotFound)
+		err = fmt.Errorf("table %s: the store has no index %.256q: %w", t.name, name, model.ErrNotFound)
 	}
 	return err
 }

@@ -87,7 +87,7 @@ type DecodeError struct {
 }
 
 func (e *DecodeError) Error() string {
-	return fmt.Sprintf("table: cannot decode %q: %v", e.StoreKey, e.Err)
+	return fmt.Sprintf("table: cannot decode %.256q: %v", e.StoreKey, e.Err)
 }
 
 func (e *DecodeError) Unwrap() error { return e.Err }

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/lockqueue"
+	"github.com/ledgerkv/ledgerkv/internal/base/redact"
 	"github.com/ledgerkv/ledgerkv/internal/base/text"
 	"github.com/ledgerkv/ledgerkv/kv/access"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -33,7 +34,8 @@ func (i *readItem) queue() (_ lockqueue.Queue, ok bool) {
 
 // fault is an error about the item.
 func (i *readItem) fault(format string, args ...any) error {
-	return fmt.Errorf("line %d: item %d, key %s: %w", i.line, i.number, text.OnLine(i.key), fmt.Errorf(format, args...))
+	key := text.OnLine([]byte(redact.Brief(i.key)))
+	return fmt.Errorf("line %d: item %d, key %s: %w", i.line, i.number, key, fmt.Errorf(format, args...))
 }
 
 // maxText bounds a string in a backup. It is the largest entry that a group accepts, 16 MiB, in base64.

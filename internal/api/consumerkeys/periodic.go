@@ -57,7 +57,7 @@ func (p *Plan) GapAt(t time.Time) int {
 func DecodePlan(tick, plan model.Item) (_ Plan, complete bool, _ error) {
 	var mark time.Time
 	if mark.UnmarshalText(tick.Value) != nil {
-		return Plan{}, false, fmt.Errorf("expected a time in key %q, found %.40q", tick.Key, tick.Value)
+		return Plan{}, false, fmt.Errorf("expected a time in key %.256q, found %.40q", tick.Key, tick.Value)
 	}
 	p := Plan{Mark: mark, After: mark}
 	var stored Plan

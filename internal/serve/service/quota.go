@@ -113,7 +113,7 @@ func (r *rates) take(charges []charge) error {
 		case c.group == "" && used-c.duration(c.paid) >= time.Second:
 			return busy("the quota of the user %s allows writing %d bytes a second on each node", c.user, c.perSecond)
 		case c.group != "" && used+c.duration(c.amount) > time.Second:
-			return busy("the quota of %q allows %d requests a second on each node", c.prefix, c.perSecond)
+			return busy("the quota of %.256q allows %d requests a second on each node", c.prefix, c.perSecond)
 		}
 	}
 	if r.fullAt == nil {

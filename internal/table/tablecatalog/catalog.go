@@ -160,7 +160,8 @@ const nameBytes = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ012345678
 // CheckName checks the name of an index or a migration.
 func CheckName(name string) error {
 	if name == "" || len(name) > MaxNameBytes || strings.Trim(name, nameBytes) != "" {
-		return fmt.Errorf("expected a name of 1 to %d letters, digits, '_', '-' or '.', found %q", MaxNameBytes, name)
+		return fmt.Errorf("expected a name of 1 to %d letters, digits, '_', '-' or '.', found %.256q",
+			MaxNameBytes, name)
 	}
 	return nil
 }

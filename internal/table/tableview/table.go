@@ -270,7 +270,7 @@ func (t *Table) index(id string) (Index, error) {
 	case unusable != nil:
 		return Index{}, unusable
 	case t.Problem != "":
-		return Index{}, notFound(fmt.Sprintf("table %s: index %q was not found: %s", t.Name, id, t.Problem))
+		return Index{}, notFound(fmt.Sprintf("table %s: index %.256q was not found: %s", t.Name, id, t.Problem))
 	}
-	return Index{}, notFound(fmt.Sprintf("table %s has no index %q", t.Name, id))
+	return Index{}, notFound(fmt.Sprintf("table %s has no index %.256q", t.Name, id))
 }

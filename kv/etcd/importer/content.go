@@ -111,7 +111,7 @@ func checkItem(key []byte, valueBytes int64) error {
 		return fmt.Errorf("the key that begins with %.60q: %w", key, err)
 	}
 	if valueBytes > kvlimit.MaxValueBytes {
-		return fmt.Errorf("the value of %q has %d bytes, %w of %d",
+		return fmt.Errorf("the value of %.256q has %d bytes, %w of %d",
 			key, valueBytes, model.ErrTooLarge, kvlimit.MaxValueBytes)
 	}
 	return nil

@@ -13,6 +13,9 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
+	"github.com/ledgerkv/ledgerkv/internal/base/redact"
 )
 
 // The exit statuses.
@@ -178,7 +181,7 @@ func (p *Program) report(err error, name string, args []string, s Streams) int {
 	if shown {
 		// A library's errors begin with its name, which can be that of the command too.
 		verb := name[strings.LastIndex(name, " ")+1:]
-		fmt.Fprintf(s.Err, "%s: %s\n", name, strings.TrimPrefix(err.Error(), verb+": "))
+		fmt.Fprintf(s.Err, "%s: %s\n", name, withoutLongArgs(strings.TrimPrefix(err.Error(), verb+": "), args))
 	}
 	if status == ExitMisuse {
 		fmt.Fprintf(s.Err, "see %s --help\n", name)
@@ -187,6 +190,21 @@ func (p *Program) report(err error, name string, args []string, s Streams) int {
 		p.noteHidden(err, args, s)
 	}
 	return status
+}
+
+// withoutLongArgs shortens a message that may repeat an argument which is too long for a key or a name. Other messages
+// stay whole, because they can have a command line to paste.
+func withoutLongArgs(message string, args []string) string {
+	if !slices.ContainsFunc(args, func(arg string) bool { return len(arg) > kvlimit.MaxKeyBytes }) {
+		return message
+	}
+	words := strings.Split(redact.Shorten(message), " ")
+	for i, word := range words {
+		if len(word) > kvlimit.MaxKeyBytes {
+			words[i] = redact.Brief(word)
+		}
+	}
+	return strings.Join(words, " ")
 }
 
 // unknown returns the error for args that name no subcommand of cmd, with a suggestion.

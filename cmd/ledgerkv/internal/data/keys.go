@@ -12,6 +12,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/output"
 	"github.com/ledgerkv/ledgerkv/internal/api/backup"
 	"github.com/ledgerkv/ledgerkv/internal/api/consumerkeys"
+	"github.com/ledgerkv/ledgerkv/internal/base/redact"
 	"github.com/ledgerkv/ledgerkv/internal/base/text"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -113,7 +114,7 @@ The read is linearizable by default: it sees every write that completed before i
 					opts := client.GetOptions{Level: level, Revision: client.Revision(*revision)}
 					r, err := c.GetWith(ctx, []byte(call.Args[0]), opts)
 					if err != nil {
-						return fmt.Errorf("%s: %w", text.OnLine([]byte(call.Args[0])), err)
+						return fmt.Errorf("%s: %w", briefKey(call.Args[0]), err)
 					}
 					return values.printGet(call.Out, out, r)
 				})
@@ -167,7 +168,7 @@ An empty KEY is an error, which guards against an unset shell variable. To delet
 						err = printDeleted(call, out, r)
 					}
 					if err == nil && r.Deleted == 0 {
-						return cli.Exit(cli.ExitNotFound, fmt.Errorf("%s: %w", text.OnLine(key), client.ErrNotFound))
+						return cli.Exit(cli.ExitNotFound, fmt.Errorf("%s: %w", briefKey(key), client.ErrNotFound))
 					}
 					return err
 				})
@@ -275,3 +276,6 @@ func printSwap(call *cli.Call, out output.Format, r client.SwapResult) error {
 	}
 	return err
 }
+
+// briefKey returns a key for an error message.
+func briefKey[T string | []byte](key T) string { return text.OnLine([]byte(redact.Brief(key))) }

@@ -91,7 +91,7 @@ func holdLock(ctx context.Context, call *cli.Call, session *coord.Session) error
 	mutex := coord.NewMutex(session, call.Args[0])
 	token, err := mutex.Lock(ctx)
 	if err != nil {
-		return fmt.Errorf("waiting for the lock %s: %w", call.Args[0], err)
+		return fmt.Errorf("waiting for the lock %s: %w", briefKey(call.Args[0]), err)
 	}
 	if _, err := fmt.Fprintf(call.Out, "token %d\n", token); err != nil {
 		return err
@@ -115,7 +115,7 @@ func holdLock(ctx context.Context, call *cli.Call, session *coord.Session) error
 		err = runLocked(held, call, token, watching.Done())
 	}
 	if lost := cmp.Or(session.Err(), context.Cause(watching)); lost != nil && !cli.Interrupted(ctx) {
-		return fmt.Errorf("the lock %s was lost: %w", call.Args[0], lost)
+		return fmt.Errorf("the lock %s was lost: %w", briefKey(call.Args[0]), lost)
 	}
 	return err
 }

@@ -215,7 +215,7 @@ func logEnds(ctx context.Context, c *client.Client, group string) (first, commit
 		}
 	}
 	if !found {
-		return 0, 0, fmt.Errorf("%w: %q%s", client.ErrNoGroup, group, connect.Unreached(nodes))
+		return 0, 0, fmt.Errorf("%w: %.256q%s", client.ErrNoGroup, group, connect.Unreached(nodes))
 	}
 	return first, commit, nil
 }

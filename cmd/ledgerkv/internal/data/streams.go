@@ -227,7 +227,7 @@ func trimStream(ctx context.Context, call *cli.Call, c *client.Client, out outpu
 	case err != nil:
 		return err
 	case !r.Succeeded:
-		return fmt.Errorf("stream %q: %w", call.Args[0], model.ErrNoStream)
+		return fmt.Errorf("stream %.256q: %w", call.Args[0], model.ErrNoStream)
 	case out == output.JSON:
 		return output.WriteJSON(call.Out, map[string]any{"removed": r.Results[0].Deleted, "revision": r.Revision})
 	}

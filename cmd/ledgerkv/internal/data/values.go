@@ -77,7 +77,7 @@ func (f valueFormat) printGet(w io.Writer, out output.Format, r client.GetResult
 	if f.msgpack {
 		var err error
 		if decoded, err = msgpackJSON(r.Item.Value); err != nil {
-			return fmt.Errorf("%s: cannot print the value as JSON: %w; omit --msgpack", text.OnLine(r.Item.Key), err)
+			return fmt.Errorf("%s: cannot print the value as JSON: %w; omit --msgpack", briefKey(r.Item.Key), err)
 		}
 	}
 	switch {
