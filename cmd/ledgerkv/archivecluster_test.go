@@ -188,6 +188,17 @@ func TestARestorePrintsTheStepsThatResumeItsStores(t *testing.T) {
 	require.Contains(t, out, "\n  ledgerkv stream resume --all --endpoints 127.0.0.1:7999 --group kv\n")
 }
 
+func TestATakeoverByHandResumesARestoredCluster(t *testing.T) {
+	t.Parallel()
+	_, backups := nodeWithReusedName(t)
+	m := &members{session: session{t: t}, dir: t.TempDir(), base: freeBase(t)}
+	m.endpoints = m.port(1, 1)
+	m.startRestored(m.restoreFirst(backups), 1)
+	require.Contains(t, m.good("stream", "consumers"), "is paused")
+	succeed(t, "backup", "create", backups, "--take-over", "--endpoints", m.endpoints)
+	require.Contains(t, m.good("stream", "resume", "--all"), "was not paused")
+}
+
 func TestARestoreUnderAnotherNameAdvisesNoTakeover(t *testing.T) {
 	t.Parallel()
 	_, backups := nodeWithReusedName(t)

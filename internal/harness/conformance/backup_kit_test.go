@@ -20,6 +20,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
+	"github.com/ledgerkv/ledgerkv/kv/stream"
 )
 
 // memoryStorage is an archive.Storage in memory, with faults.
@@ -175,6 +176,8 @@ func (b *backupTest) restore() *kv.Host {
 func (b *backupTest) requireRestored(keys int, entry kv.Index) *kv.Host {
 	b.t.Helper()
 	h := b.restore()
+	_, err := stream.ResumeAll(b.t.Context(), h.Store("kv")) // The pause is a key too.
+	require.NoError(b.t, err)
 	all, err := h.Store("kv").Range(b.t.Context(), kv.RangeOptions{KeysOnly: true})
 	require.NoError(b.t, err)
 	require.Len(b.t, all.Items, keys)
