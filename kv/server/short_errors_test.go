@@ -3,6 +3,7 @@ package server_test
 import (
 	"context"
 	"fmt"
+	stdlog "log"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -143,6 +144,9 @@ func TestNoErrorOrLogLineRepeatsALongInput(t *testing.T) {
 			log, err := os.Create(filepath.Join(t.TempDir(), "log"))
 			require.NoError(t, err)
 			defer log.Close()
+			defer stdlog.SetOutput(stdlog.Writer()) // SetDefault changes it too.
+			defer slog.SetDefault(slog.Default())
+			slog.SetDefault(slog.New(slog.NewTextHandler(log, nil))) // for workers and elections
 			c := kvtest.NewWith(t, 1, kvtest.Options{Configure: func(_ int, opts *kv.HostOptions) {
 				opts.Node.Logger = slog.New(slog.NewTextHandler(log, nil))
 			}})

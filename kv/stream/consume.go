@@ -4,10 +4,12 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"log/slog"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/keylog"
 	"github.com/ledgerkv/ledgerkv/internal/api/once"
 	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
+	"github.com/ledgerkv/ledgerkv/internal/base/redact"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/txn"
 )
@@ -99,7 +101,7 @@ func consume(ctx context.Context, db model.DB, id consumerID, opts Options, hand
 		err = errors.Join(err, invalid("handle", "expected a function, found nil"))
 	}
 	opts = opts.withDefaults()
-	log := opts.Logger.With("stream", id.stream, "consumer", id.name)
+	log := id.logger(opts.Logger)
 	if err != nil {
 		log.Error("the consumer did not start", "err", err) // A go statement discards the result.
 		return err
@@ -127,4 +129,9 @@ func consume(ctx context.Context, db model.DB, id consumerID, opts Options, hand
 // closingDB is a DB that announces its shutdown, as *kv.Store does.
 type closingDB interface {
 	WhileOpen(ctx context.Context, do func(context.Context) error) error
+}
+
+// logger adds the consumer's names to a logger. They may not be valid yet.
+func (id consumerID) logger(log *slog.Logger) *slog.Logger {
+	return log.With("stream", redact.Brief(id.stream), "consumer", redact.Brief(id.name))
 }
