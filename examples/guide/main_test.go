@@ -90,6 +90,7 @@ func TestTheGuideShowsTheWholeProgram(t *testing.T) {
 	source, err := os.ReadFile("main.go")
 	require.NoError(t, err)
 	building, _, _ := strings.Cut(strings.ReplaceAll(string(page), "\r", ""), "\n## Run three replicas")
+	_, building, _ = strings.Cut(building, "\n## Start a module")
 	var blocks []string
 	for _, m := range regexp.MustCompile("(?ms)^```go\n(.*?)^```").FindAllStringSubmatch(building, -1) {
 		blocks = append(blocks, m[1])

@@ -17,6 +17,9 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/table"
 )
 
+type Order struct{ Quantity int }
+
+var orders = table.New[string, Order]("orders")
 var placed = stream.New[string]("placed") // the IDs of the orders to bill
 var invoices = table.New[string, int]("invoices")
 
@@ -44,6 +47,20 @@ func check(err error) {
 	if err != nil {
 		log.Fatal(err)
 	}
+}
+
+func Example() {
+	dir := must(os.MkdirTemp("", "ledgerkv"))
+	defer os.RemoveAll(dir)
+	defer os.Chdir(must(os.Getwd()))
+	check(os.Chdir(dir))
+	main()
+	// Output:
+	// red
+	// fruit/apple is red
+	// fruit/pear is green
+	// fruit/pear changed
+	// harvested
 }
 
 func Example_job() {

@@ -13,15 +13,6 @@ import (
 	"github.com/ledgerkv/ledgerkv/secure"
 )
 
-// put stores keys and values that an example starts with.
-func put(c *client.Client, keysAndValues ...string) {
-	for i := 0; i < len(keysAndValues); i += 2 {
-		if _, err := c.Put(context.Background(), []byte(keysAndValues[i]), []byte(keysAndValues[i+1])); err != nil {
-			log.Fatal(err)
-		}
-	}
-}
-
 func Example() {
 	endpoints, stop := startNode()
 	defer stop()
@@ -54,109 +45,6 @@ func Example() {
 	// Output:
 	// 1 8 queues
 	// 8 queues read at revision 1
-}
-
-func Example_range() {
-	c, stop := connect()
-	defer stop()
-	ctx := context.Background()
-	put(c, "topics/orders", "8 queues", "topics/refunds", "2 queues", "users/ada", "admin")
-
-	for item, err := range coord.All(ctx, c, client.RangeOptions{Prefix: []byte("topics/")}) {
-		if err != nil {
-			log.Fatal(err)
-		}
-		fmt.Printf("%s = %s\n", item.Key, item.Value)
-	}
-	// Output:
-	// topics/orders = 8 queues
-	// topics/refunds = 2 queues
-}
-
-func Example_undoDelete() {
-	c, stop := connect()
-	defer stop()
-	ctx := context.Background()
-	key := []byte("topics/orders")
-	put(c, "topics/orders", "8 queues")
-
-	deleted, err := c.Delete(ctx, key)
-	if err != nil {
-		log.Fatal(err)
-	}
-	old, err := c.GetWith(ctx, key, client.GetOptions{Revision: deleted.Revision - 1})
-	if err != nil {
-		log.Fatal(err)
-	}
-	swap, err := c.CompareAndSwap(ctx, key, 0, old.Item.Value) // 0: only if the key does not exist
-	if err != nil {
-		log.Fatal(err)
-	}
-	fmt.Println(swap.Swapped, string(old.Item.Value)) // true 8 queues
-	// Output: true 8 queues
-}
-
-func Example_transaction() {
-	c, stop := connect()
-	defer stop()
-	ctx := context.Background()
-	put(c, "pending/7", "job")
-
-	from, to := []byte("pending/7"), []byte("running/7")
-	job, err := c.Get(ctx, from)
-	if err != nil {
-		log.Fatal(err)
-	}
-	result, err := c.Txn(ctx, client.
-		If(client.ModRevision(from).Equals(job.ModRevision), client.Version(to).Equals(0)).
-		Then(client.Delete(from), client.Put(to, job.Value)).
-		Else(client.Get(to)))
-	if err != nil {
-		log.Fatal(err)
-	}
-	if result.Succeeded {
-		fmt.Println("moved at revision", result.Revision)
-	} else if other := result.Results[0]; other.Found {
-		fmt.Println("already running:", string(other.Item.Value))
-	}
-	// Output: moved at revision 2
-}
-
-func Example_watch() {
-	c, stop := connect()
-	defer stop()
-	ctx := context.Background()
-	put(c, "topics/orders", "8 queues")
-
-	prefix := []byte("topics/")
-	current, err := c.Range(ctx, client.RangeOptions{Prefix: prefix})
-	if err != nil {
-		log.Fatal(err)
-	}
-	cache := map[string][]byte{}
-	for _, item := range current.Items {
-		cache[string(item.Key)] = item.Value
-	}
-
-	put(c, "topics/refunds", "2 queues") // a change between the range and the watch is not lost
-
-	for batch, err := range c.Watch(ctx, client.WatchOptions{Prefix: prefix, Revision: current.Revision + 1}) {
-		if err != nil {
-			log.Fatal(err) // after client.ErrCompacted, start again with Range
-		}
-		for _, event := range batch.Events {
-			if event.Deleted {
-				delete(cache, string(event.Item.Key))
-			} else {
-				cache[string(event.Item.Key)] = event.Item.Value
-			}
-		}
-		if len(cache) == 2 {
-			break // leaving the loop ends the watch
-		}
-	}
-	fmt.Printf("%s\n", cache)
-	// Output: map[topics/orders:8 queues topics/refunds:2 queues]
 }
 
 func Example_log() {

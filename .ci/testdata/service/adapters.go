@@ -21,7 +21,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/stream/watermill"
 )
 
-// init uses Pebble and each nested module once, before the README's program runs.
+// init uses Pebble and each nested module once, before the README's program runs. It uses that program's must.
 func init() {
 	store := must(kv.Open(kv.Options{Dir: "adapters", Engine: kv.Pebble}))
 	defer store.Close()
@@ -43,11 +43,6 @@ func init() {
 		log.Fatalf("%s: %s", response.Status, must(io.ReadAll(response.Body)))
 	}
 	fmt.Printf("%s ", must(store.Get(context.Background(), []byte("key"))).Value)
-}
-
-func must[T any](v T, err error) T {
-	check(err)
-	return v
 }
 
 func check(err error) {
