@@ -129,7 +129,7 @@ step_upgrade() {
 	need_history || return 0
 	local orders=$PWD/cmd/ledgerkv/testdata/orders
 	local tests='TestAClusterIsClosed|TestAnOpenCluster|TestRollingUpgrade|TestRollback$'
-	tests+='|TestOldFormats|TestProgramsShareATable|TestCommandsMatchTheRelease'
+	tests+='|TestProgramsShareATable|TestCommandsMatchTheRelease'
 	go build -ldflags=-s -o "$tmp/orders" "$orders"/*.go
 	build_released "$last_release" orders "$orders"/*.go
 	build_released "$last_release" ledgerkv ./cmd/ledgerkv
@@ -139,7 +139,10 @@ step_upgrade() {
 	build_released "$last_release" worker "$worker/main.go"
 	go build -ldflags=-s -o "$tmp/worker" "$worker"/*.go
 	upgrade_test TestWorkersShareAConsumer -released-worker "$tmp/worker-$last_release" -worker "$tmp/worker"
-	local release older=("${releases[@]:0:${#releases[@]}-1}")
+	say "beside 0.11, the last release that leaves old entry formats as they are, this build raises them"
+	build_released b0cc290 ledgerkv ./cmd/ledgerkv
+	upgrade_test TestOldFormats -released "$tmp/ledgerkv-b0cc290"
+	local release older=("${releases[@]:0:10}") # up to 0.10, whose peer protocol is refused
 	[ -n "$long" ] || older=("${older[${#older[@]} - 1]}")
 	for release in "${older[@]}"; do
 		say "a cluster of $release is upgraded with all its nodes stopped"

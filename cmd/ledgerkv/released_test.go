@@ -15,6 +15,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
 	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
+	"github.com/ledgerkv/ledgerkv/kv"
 )
 
 // releasedCluster is a cluster that runs on files which a released commit wrote. Each archive in
@@ -126,6 +127,20 @@ func TestDataOfReleasedCommitsOpens(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			checkRestoredCluster(t, name)
+		})
+	}
+	for name, engine := range map[string]kv.EngineKind{"e821115-btree-closed": kv.BTree, "e821115-pebble-killed": kv.Pebble} {
+		t.Run("replaced/"+name, func(t *testing.T) {
+			t.Parallel()
+			checkReplacedStore(t, name, engine)
+		})
+	}
+	for _, name := range tier.Pick([]string{"e821115-pebble-killed"}, []string{
+		"e821115-pebble-closed", "e821115-pebble-killed",
+	}) {
+		t.Run("history/"+name, func(t *testing.T) {
+			t.Parallel()
+			checkPastRevisions(t, name)
 		})
 	}
 }

@@ -23,7 +23,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv"
 )
 
-// TestOldFormatsUpgradeAndRollBack runs the release on data in a low entry format. Under load, it replaces one node at
+// TestOldFormatsUpgradeAndRollBack runs release 0.11 on data in a low entry format. Under load, it replaces one node at
 // a time with this program, and then with the release again. No call fails, and nothing is lost.
 func TestOldFormatsUpgradeAndRollBack(t *testing.T) {
 	t.Parallel()

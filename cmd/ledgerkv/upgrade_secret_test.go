@@ -70,7 +70,7 @@ func TestAnOpenClusterIsUpgradedAndMovesToASecret(t *testing.T) {
 		require.NoError(t, <-failed, "the writer has seen nothing")
 	}
 
-	t.Setenv(config.InsecureVariable, "")
+	t.Setenv(config.InsecureVariable, "true")
 	m.program = *released
 	for i := 1; i <= 3; i++ {
 		nodes[i] = launch(i)
@@ -80,8 +80,9 @@ func TestAnOpenClusterIsUpgradedAndMovesToASecret(t *testing.T) {
 	withSecret := []string{"--secret-file", writeSecret(t, filepath.Join(m.dir, "secret"), secret)}
 	moving := slices.Concat(withSecret, []string{"--tls-accept-plain"})
 	under("", func() {
+		t.Setenv(config.InsecureVariable, "")
 		refuses("$"+config.InsecureVariable, func() *proc { return launch(1) })
-		t.Setenv(config.InsecureVariable, "true") // The release ignores it.
+		t.Setenv(config.InsecureVariable, "true")
 		restart(*released)
 		restart("")
 		restart(*released)

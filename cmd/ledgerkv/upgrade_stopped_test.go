@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestAnOlderClusterIsUpgradedByStoppingAllNodes starts with a release before the previous one, given by -released.
+// TestAnOlderClusterIsUpgradedByStoppingAllNodes starts with release 0.10 or earlier, given by -released.
 // A single upgraded node is refused, and both sides name the step. After that step, nothing is missing.
 func TestAnOlderClusterIsUpgradedByStoppingAllNodes(t *testing.T) {
 	t.Parallel()

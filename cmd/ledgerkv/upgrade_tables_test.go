@@ -55,9 +55,7 @@ func (s *sharedTable) rollOutAndBack(oldProgram, newProgram string) {
 	s.checkExpiry(old, next)
 	s.orderAtOnce("ann", old, next)
 	next.expect("get ann", "{ann@x Oslo 20 7}")
-	if oldProgram == *currentOrders {
-		old.do(`put cy {"Email": "cy@x", "City": "OSLO"}`)
-	}
+	old.do(`put cy {"Email": "cy@x", "City": "OSLO"}`)
 	next.expect("get cy", "{cy@x OSLO 0 8}")
 
 	rolledBack := s.start(oldProgram, 1)
@@ -66,7 +64,7 @@ func (s *sharedTable) rollOutAndBack(oldProgram, newProgram string) {
 
 	again := s.start(newProgram, 2)
 	again.expect("get bob", "{bob@x Oslo 1 100}")
-	again.expect("get di", "{di@x Rome 0 0}") // A late row is migrated only if both programs have this library.
+	again.expect("get di", "{di@x Rome 0 100}")
 	again.expect("where city rome", "[cy di]")
 	again.expect("where credit 8", "[cy]")
 	for _, p := range []*customerService{old, next, rolledBack, again} {
@@ -93,7 +91,7 @@ func (s *sharedTable) changeOnlyTheLibrary() {
 }
 
 // changeRowsThatAwaitMigration has the release change rows that an old schema with this library has created late. The
-// release can't see that they await a migration, which must not run on what it writes in the new form.
+// migration that they await must not run on what the release writes in the new form.
 func (s *sharedTable) changeRowsThatAwaitMigration() {
 	old := s.start(*currentOrders, 1)
 	old.do(`create ann {"Email": "ann@x"}`)

@@ -14,7 +14,7 @@ import (
 )
 
 // reader is the release that must be able to read every new row.
-const reader = "b0cc290"
+const reader = "e821115"
 
 // sources has the paths of each release's codecs. The rest of a release only stores their bytes.
 var sources = map[string][]string{
@@ -27,6 +27,7 @@ var sources = map[string][]string{
 	"0dd2fc3": {"internal/table/rowcodec/", "internal/base/msgpackscan/"},
 	"e3f7470": {"internal/table/rowcodec/", "internal/base/msgpackscan/"},
 	"b0cc290": {"internal/table/rowcodec/", "internal/base/msgpackscan/"},
+	"e821115": {"internal/table/rowcodec/", "internal/base/msgpackscan/"},
 }
 
 // releases has the codecs by release and format. It is set only in the binary that rerunWithReleases builds.
