@@ -10,6 +10,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/api/once"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
+	"github.com/ledgerkv/ledgerkv/internal/table/tablecatalog"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/txn"
 )
@@ -168,7 +169,7 @@ func (q Query[S, K, V]) Delete(ctx context.Context, db model.DB, opts BulkOption
 }
 
 func (q *selection) delete(ctx context.Context, db model.DB, opts BulkOptions) (int, error) {
-	d := deleter{bulk: bulk{table: q.table, opts: opts}, rest: *q}
+	d := deleter{bulk: bulk{table: q.table, opts: opts}, rest: *q, id: tablecatalog.NewBulkID()}
 	err := q.table.checkBatchRows(opts.BatchRows)
 	if err == nil {
 		err = inBatches(ctx, db, opts.BatchRows, d.batch)
@@ -178,6 +179,7 @@ func (q *selection) delete(ctx context.Context, db model.DB, opts BulkOptions) (
 
 type deleter struct {
 	bulk
+	id tablecatalog.BulkID
 	// rest is the part of the selection that has not been passed.
 	rest selection
 	// skipped is the error of the first row that stays.
@@ -217,6 +219,9 @@ func (d *deleter) batch(tx *txn.Tx, limit *batchLimit) (more bool, _ error) {
 	c, err := d.table.readCatalog(inTx{tx})
 	if err == nil {
 		err = d.table.deleteRows(tx, c, storeKeys)
+	}
+	if len(storeKeys) > 0 {
+		tx.Require(d.id.Tag(storeKeys[0], more))
 	}
 	tx.OnCommit(func(model.Revision) {
 		d.rest.after = string(last)

@@ -3,6 +3,7 @@ package table
 import (
 	"context"
 
+	"github.com/ledgerkv/ledgerkv/internal/table/tablecatalog"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/txn"
 )
@@ -19,7 +20,7 @@ func (t *Table[K, V]) Drop(ctx context.Context, db model.DB, opts BulkOptions) e
 }
 
 func (t *core) dropTable(ctx context.Context, db model.DB, opts BulkOptions) error {
-	d := dropper{bulk: bulk{table: t, opts: opts}}
+	d := dropper{bulk: bulk{table: t, opts: opts}, id: tablecatalog.NewBulkID()}
 	if err := t.checkBatchRows(opts.BatchRows); err != nil {
 		return err
 	}
@@ -28,6 +29,7 @@ func (t *core) dropTable(ctx context.Context, db model.DB, opts BulkOptions) err
 
 type dropper struct {
 	bulk
+	id tablecatalog.BulkID
 	// next is the lowest row key that the current pass has not reached.
 	next []byte
 }
@@ -38,6 +40,7 @@ func (d *dropper) batch(tx *txn.Tx, limit *batchLimit) (more bool, _ error) {
 	if err != nil {
 		return false, err
 	}
+	tx.Require(d.id.Tag(t.catalogKey, true))
 	rowKeys, _, err := limit.list(inTx{tx}.untracked(), t.rows, d.next)
 	if err != nil {
 		return false, err
