@@ -11,6 +11,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/internal/table/rowcodec"
+	"github.com/ledgerkv/ledgerkv/internal/table/tablecatalog"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/txn"
 )
@@ -19,7 +20,7 @@ import (
 // has created behind the pass, and one that was written in the new form ahead of it.
 
 // marksDir follows the prefix of the migrations' records, and sorts after all their names.
-const marksDir = "~/"
+const marksDir = tablecatalog.MarksDir
 
 // rowMark is the value of a mark.
 type rowMark struct {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/internal/store/export"
@@ -23,6 +24,7 @@ type Store interface {
 type cluster interface {
 	model.DB
 	LeaseStatus(ctx context.Context, id model.LeaseID) (model.LeaseStatus, error)
+	GrantID(ctx context.Context, id model.LeaseID, ttl time.Duration) error
 	// name returns the name of the store's group.
 	name() string
 	// identify returns the cluster's lineage and the group's ID, as far as they are known.

@@ -22,6 +22,8 @@ type counters struct {
 	// past is read at revision.
 	past     paging.Store
 	revision model.Revision
+	// replayedFrom is the time of the snapshot from which past was replayed, or zero.
+	replayedFrom time.Time
 	// recorded has the highest IDs in the store's log and archive. It is nil until it is needed.
 	recorded map[string]int64
 	// needed has the IDs that counters must reach after the undo. A program may have begun a deleted one anew.
@@ -87,8 +89,8 @@ func (c *counters) readRecorded(ctx context.Context) error {
 		err = nil // An undo from the history or the archive needs no access to the log.
 	}
 	// The log's oldest snapshot has the store's history, so only an older state needs the archive.
-	if replayed, ok := c.past.(*replay.Store); ok && err == nil && c.opts.Archive != nil {
-		err = c.readArchive(ctx, found, time.Unix(0, replayed.Base.LogTime))
+	if !c.replayedFrom.IsZero() && err == nil && c.opts.Archive != nil {
+		err = c.readArchive(ctx, found, c.replayedFrom)
 	}
 	if err != nil {
 		return fmt.Errorf("undo: reading the IDs that tables have used: %w", err)

@@ -22,6 +22,9 @@ type deletion struct {
 	// at is zero for a revision in a snapshot, whose history shows only which keys were deleted.
 	at   time.Time
 	keys [][]byte
+	// bulk is set if the revision is a batch of a table's bulk delete, and more if another may follow.
+	bulk tablecatalog.BulkID
+	more bool
 	// catalogs caches which tables had a catalog before the revision.
 	catalogs map[string]bool
 }
@@ -42,6 +45,9 @@ func (d *deletion) usersKeys() [][]byte {
 		case section == "row":
 			tables[table] = true
 		}
+	}
+	if d.bulk != 0 { // The last batches of a drop have no rows.
+		return d.keys
 	}
 	var own [][]byte
 	leased := true // A revision that ends locks begins with leased keys. Others are not worth a read for each key.
@@ -83,8 +89,11 @@ func (d *deletion) isExpiry() bool {
 		return kvmachine.IsClock(d.search.entry)
 	}
 	return !slices.ContainsFunc(d.keys, func(key []byte) bool {
-		lease := d.before(key).Lease
-		return lease == 0 || d.search.hasLease(lease)
+		item := d.before(key)
+		if _, section := d.tableOf(key); section == "due" && parseDeadline(&item).After(d.search.until) {
+			return true // A table revokes the lease of a row that is deleted before its time.
+		}
+		return item.Lease == 0 || d.search.hasLease(item.Lease)
 	})
 }
 
@@ -121,6 +130,7 @@ func (d *deletion) step(keys [][]byte) *burst {
 		LargeDelete: LargeDelete{
 			Revision: d.revision, LastRevision: d.revision, Time: d.at, Keys: uint64(len(keys)), Prefix: prefix,
 		},
+		head:     d.revision,
 		lastTime: d.at,
 		lastKey:  bytes.Clone(keys[len(keys)-1]),
 	}

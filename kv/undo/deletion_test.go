@@ -141,7 +141,7 @@ func TestADeleteInSeveralTablesIsListedByTableAndUndoneAtOnce(t *testing.T) {
 		f.write("other=later")
 		result, err := undo.Prefix(f.ctx, f.store, undo.Options{Prefixes: d.Prefixes(), Revision: d.Revision - 1})
 		require.NoError(t, err)
-		require.Equal(t, map[undo.Action]uint64{undo.Create: d.Keys}, result.Keys)
+		require.Equal(t, map[undo.Action]uint64{undo.Create: 5}, result.Keys, "a row counts once")
 	})
 }
 

@@ -31,7 +31,7 @@ func Example() {
 	mistake := found.Deletes[0]
 	fmt.Printf("revision %d deleted %d keys in %s\n", mistake.Revision, mistake.Keys, mistake.Prefix)
 
-	result, err := undo.Prefix(ctx, store, undo.Options{Prefixes: mistake.Prefixes(), Revision: mistake.Revision - 1})
+	result, err := undo.Prefix(ctx, store, undo.Options{Delete: mistake.ID})
 	check(err)
 	fmt.Println(result.Keys[undo.Create], "keys are back")
 	// Output:

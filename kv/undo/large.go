@@ -14,8 +14,8 @@ const guardPrefixBytes = 768
 
 // putLarge writes an item that leaves no space to repeat its key in a guard. It guards all keys that
 // begin like that key instead.
-func (w *writer) putLarge(ctx context.Context, c *Change) (done bool, _ error) {
-	op, guard := c.op()
+func (w *writer) putLarge(ctx context.Context, c *edit) (done bool, _ error) {
+	guards, ops := c.txn()
 	prefix := c.Key[:min(len(c.Key), guardPrefixBytes)]
 	similar, err := w.db.Range(ctx, model.RangeOptions{Prefix: prefix, CountOnly: true})
 	if err != nil {
@@ -25,17 +25,17 @@ func (w *writer) putLarge(ctx context.Context, c *Change) (done bool, _ error) {
 	if err != nil && !errors.Is(err, model.ErrNotFound) {
 		return false, err
 	}
-	if !guard.Holds(item, err == nil) {
+	if !guards[0].Holds(item, err == nil) {
 		return false, nil
 	}
-	return w.commit(ctx, []model.Compare{
-		model.ModRevision(prefix).Less(similar.Revision + 1).ForPrefix(),
+	return w.commit(ctx, append(guards[1:],
+		model.ModRevision(prefix).Less(similar.Revision+1).ForPrefix(),
 		model.Count(prefix, model.PrefixEnd(prefix)).Equals(uint64(similar.Count)),
-	}, []model.Op{op})
+	), ops)
 }
 
 // omitTooLarge notes an item beside which no guard fits. The undo fails after its other changes.
-func (w *writer) omitTooLarge(c *Change, cause error) {
+func (w *writer) omitTooLarge(c *edit, cause error) {
 	table, _ := tablecatalog.Classify(c.Key)
 	w.conflicted[table] = true
 	if w.tooLarge == nil {

@@ -10,14 +10,13 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/table/tablecatalog"
-	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
 // racingStore calls afterGet between a read and whatever its caller does next.
 type racingStore struct {
-	*kv.Store
+	embedded
 	afterGet func()
 }
 
@@ -43,15 +42,15 @@ func TestALargeValueNeverOverwritesAConcurrentWrite(t *testing.T) {
 			s := kvtest.New(t, 1).Store(0)
 			seen, err := s.Put(ctx, key, nil)
 			require.NoError(t, err)
-			db := racingStore{s, func() {
+			db := racingStore{embedded{s}, func() {
 				_, err := s.Txn(ctx, model.Do(test.concurrent))
 				require.NoError(t, err)
 			}}
 			w := writer{db: db, tables: tablecatalog.NewGuard(s, 0, nil), opts: new(Options),
 				result: Result{Keys: map[Action]uint64{}}, conflicted: map[string]bool{}}
 			past := &model.Item{Value: make([]byte, s.Group().MaxBody()-len(key)-test.spare)}
-			change := &Change{Action: Update, Key: key, Past: past, Current: &model.Item{ModRevision: seen}}
-			require.NoError(t, w.write(ctx, []*Change{change}), name)
+			change := Change{Action: Update, Key: key, Past: past, Current: &model.Item{ModRevision: seen}}
+			require.NoError(t, w.write(ctx, []*edit{{Change: change}}), name)
 			require.ErrorIs(t, w.tooLarge, test.err, name)
 			require.Zero(t, w.result.Keys[Update], name)
 			item, _ := s.Get(ctx, key) // It may be deleted.

@@ -3,7 +3,9 @@ package undo
 import (
 	"context"
 	"errors"
+	"fmt"
 	"strings"
+	"time"
 
 	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/internal/offline/rebuild"
@@ -89,4 +91,35 @@ func (r remote) compareLog(ctx context.Context, catalog *archive.Catalog) error 
 		return err
 	}
 	return catalog.CheckSource(ctx, source, described)
+}
+
+// isUnrelated reports whether opts.Archive belongs to another cluster, whose revisions mean nothing in c.
+func isUnrelated(ctx context.Context, opts *Options, c cluster) (bool, error) {
+	if opts.ArchiveClusterID == "" {
+		return false, nil
+	}
+	_, _, err := openArchive(ctx, opts.Archive, "", c)
+	if errors.Is(err, archive.ErrOtherCluster) {
+		return true, nil
+	}
+	return false, err
+}
+
+// foreignStoreOf returns the archived store that has a delete, or 0 if that is the present store.
+func (p *plan) foreignStoreOf(ctx context.Context, id deleteID) (raft.GroupID, error) {
+	if id.store != 0 || p.opts.Archive == nil {
+		return id.store, nil
+	}
+	if unrelated, err := isUnrelated(ctx, p.opts, p.cluster); !unrelated || err != nil {
+		return 0, err
+	}
+	catalog, present, err := openArchive(ctx, p.opts.Archive, p.opts.ArchiveClusterID, p.cluster)
+	if err != nil {
+		return 0, err
+	}
+	stores := storesSince(catalog, present, time.Time{})
+	if len(stores) == 0 {
+		return 0, fmt.Errorf("%w: the archive has no store %q", ErrUnavailable, present.Group)
+	}
+	return stores[len(stores)-1].ID, nil
 }

@@ -18,6 +18,9 @@ var errNotCovered = errors.New("out of range")
 
 // fill finds the differences, with the first origin that has the past state.
 func (p *plan) fill(ctx context.Context) error {
+	if p.opts.Delete != "" {
+		return p.fillFromDelete(ctx)
+	}
 	var reasons []string
 	for _, origin := range []struct {
 		Origin
@@ -32,6 +35,7 @@ func (p *plan) fill(ctx context.Context) error {
 			continue
 		}
 		p.result = Result{Origin: origin.Origin, Keys: map[Action]uint64{}}
+		p.forgetOrigin()
 		err := origin.read(ctx)
 		switch {
 		case errors.Is(err, model.ErrFutureRevision) && (p.opts.Archive == nil || origin.Origin == FromLog):
@@ -70,9 +74,15 @@ func (p *plan) fromArchive(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if !p.opts.Time.IsZero() && !p.opts.FormerStore && isFormer(catalog, present, reader.ID) {
+	p.isFormer = !p.opts.Time.IsZero() && isFormer(catalog, present, reader.ID)
+	if p.isFormer && !p.opts.FormerStore {
 		return fmt.Errorf("%w: the store that was named %q at %s has since been dropped, replaced or recovered",
 			ErrFormerStore, target.Group, formatTime(p.opts.Time))
+	}
+	if unrelated, err := isUnrelated(ctx, p.opts, p.cluster); err != nil {
+		return err
+	} else if unrelated || p.isFormer {
+		p.foreign = reader.ID
 	}
 	past, err := replay.FromArchive(ctx, reader)
 	if err != nil {

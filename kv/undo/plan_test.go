@@ -17,13 +17,13 @@ func TestAPlanFailsIfItsFileIsTruncated(t *testing.T) {
 	defer p.close()
 	changes := gob.NewEncoder(p.file)
 	for range 2 {
-		require.NoError(t, changes.Encode(Change{Key: []byte("key")}))
+		require.NoError(t, changes.Encode(edit{Change: Change{Key: []byte("key")}}))
 	}
 	p.size, err = p.file.Seek(0, io.SeekCurrent)
 	require.NoError(t, err)
 	for size := p.size; size >= 0; size-- {
 		require.NoError(t, p.file.Truncate(size))
-		err := p.each(func(*Change) error { return nil })
+		err := p.each(func(*edit) error { return nil })
 		require.Equal(t, size < p.size, err != nil, "%d bytes: %v", size, err)
 	}
 }
@@ -42,7 +42,7 @@ func TestAPlanKeepsNothingOfAnEarlierComparison(t *testing.T) {
 			require.NoError(t, err)
 			require.NoError(t, p.compare(t.Context(), store, good))
 		}
-		require.NoError(t, p.each(func(c *Change) error {
+		require.NoError(t, p.each(func(c *edit) error {
 			t.Errorf("found a change of %q", c.Key)
 			return nil
 		}))

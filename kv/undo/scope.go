@@ -14,8 +14,19 @@ import (
 
 // These rules say which of the keys that differ an undo may change.
 
+// selects reports whether any field that selects keys is set.
+func (o *Options) selects() bool {
+	return o.All || len(o.Prefix) > 0 || len(o.Prefixes) > 0 || o.Table != ""
+}
+
+// onlyCreates reports whether the undo leaves the keys that exist alone.
+func (o *Options) onlyCreates() bool { return o.OnlyMissing || o.Delete != "" }
+
 // prefixes returns the prefixes as they were given. That of All is empty.
 func (o *Options) prefixes() [][]byte {
+	if o.Table != "" {
+		return [][]byte{[]byte(o.Table + "/")}
+	}
 	if len(o.Prefixes) > 0 {
 		return o.Prefixes
 	}
@@ -42,14 +53,21 @@ func (o *Options) namesConsumer(key []byte) bool {
 	return slices.ContainsFunc(o.prefixes(), names)
 }
 
-// refusal returns ErrOverwrite unless the plan may be applied. A plan that passes without Overwrite only creates
+// refusal returns an error unless the plan may be applied. A plan that passes without Overwrite only creates
 // keys, each on the condition that it is still missing. So it discards no write that arrives later either.
 func (p *plan) refusal() error {
-	if p.opts.Overwrite || p.opts.DryRun || p.planned[Update]+p.planned[Delete] == 0 {
+	if p.opts.Overwrite || p.opts.DryRun {
 		return nil
 	}
-	return fmt.Errorf("%w: it would create %d keys, overwrite %d and delete %d; set OnlyMissing or Overwrite",
-		ErrOverwrite, p.planned[Create], p.planned[Update], p.planned[Delete])
+	var overwrite, several error
+	if p.planned[Update]+p.planned[Delete] > 0 {
+		overwrite = fmt.Errorf("%w: it would create %d keys, overwrite %d and delete %d; set OnlyMissing or Overwrite",
+			ErrOverwrite, p.planned[Create], p.planned[Update], p.planned[Delete])
+	}
+	if len(p.result.Deletes) > 0 {
+		several = severalError(p.result.Deletes)
+	}
+	return errors.Join(overwrite, several)
 }
 
 // isTableUpkeep reports whether a present item, which may be nil, is a table's catalog or a part of its indexes.
@@ -67,23 +85,25 @@ func (p *plan) isTableUpkeep(item *model.Item) bool {
 }
 
 // decideConsumer is decide for a key under consumerkeys.Prefix.
-func (p *plan) decideConsumer(ctx context.Context, c *Change) (Action, error) {
+func (p *plan) decideConsumer(ctx context.Context, c *edit) (Action, error) {
 	record := consumerkeys.RecordOf(c.Key)
 	switch {
 	case record == nil: // The key pauses the whole store. Deleting it would make a copy run its source's jobs.
 		return "", nil
 	case !p.opts.namesConsumer(c.Key):
 		if c.Current == nil && bytes.Equal(c.Key, record) {
+			c.Lost = true
 			return SkipConsumer, nil
 		}
 		return "", nil
-	case p.opts.OnlyMissing && c.Current == nil:
+	case p.opts.onlyCreates() && c.Current == nil:
 		// Beside the present record, past keys would bring back finished jobs, and contradict its counts.
 		if exists, err := p.hasConsumer(ctx, record); exists || err != nil {
+			c.Lost = p.opts.Delete != "" // Otherwise they may be just that.
 			return SkipConsumer, err
 		}
 	}
-	return p.decide(ctx, c.Past, c.Current)
+	return p.decide(ctx, c)
 }
 
 func (p *plan) hasConsumer(ctx context.Context, record []byte) (bool, error) {

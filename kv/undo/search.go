@@ -3,9 +3,12 @@ package undo
 import (
 	"bytes"
 	"cmp"
+	"fmt"
 	"slices"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
+	"github.com/ledgerkv/ledgerkv/internal/table/tablecatalog"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -16,6 +19,8 @@ const (
 	maxBursts = 4096
 	// minBatchRows tells a batch of a bulk delete from a program's routine, which could prolong a series for ever.
 	minBatchRows = 32
+	// fullBatchRows is the default size of such a batch.
+	fullBatchRows = 256
 )
 
 // search groups the deletes of consecutive revisions, and keeps the newest large groups.
@@ -26,6 +31,10 @@ type search struct {
 	// read reads the replayed store. entry is the body of the last log entry that was applied to it.
 	read  func(model.RangeOptions) (model.RangeResult, error)
 	entry []byte
+	// until is the time of the snapshot whose history is read.
+	until time.Time
+	// trace, if not nil, is told of every change.
+	trace *trace
 	// hasLease reports whether the replayed store has a lease.
 	hasLease func(model.LeaseID) bool
 	// dropped has the tables whose catalog was deleted. A range delete reaches their rows after that.
@@ -40,12 +49,15 @@ type search struct {
 // burst is a group of deletes.
 type burst struct {
 	LargeDelete
+	// head is the first revision of the group that a step has joined, or its own.
+	head     model.Revision
 	lastTime time.Time
 	lastKey  []byte
 	parts    parts
 }
 
 func (b *burst) extend(next *burst) {
+	next.head = b.Revision
 	b.Prefix = commonPrefix(b.Prefix, next.Prefix)
 	b.Keys += next.Keys
 	b.parts.merge(next.parts)
@@ -61,23 +73,45 @@ func commonPrefix(a, b []byte) []byte {
 }
 
 // observe processes the events of whole revisions. at is their time, or zero if it is unknown.
-func (s *search) observe(events []model.Event, at time.Time) {
+func (s *search) observe(events []model.Event, at time.Time) error {
 	for len(events) > 0 {
-		revision := events[0].Item.ModRevision
-		d := &deletion{search: s, revision: revision, at: at}
-		for ; len(events) > 0 && events[0].Item.ModRevision == revision; events = events[1:] {
-			if events[0].Deleted {
-				d.keys = append(d.keys, events[0].Item.Key)
+		d := &deletion{search: s, revision: events[0].Item.ModRevision, at: at}
+		n := 0
+		for ; n < len(events) && events[n].Item.ModRevision == d.revision; n++ {
+			if events[n].Deleted {
+				d.keys = append(d.keys, events[n].Item.Key)
 			}
 		}
-		if keys := d.usersKeys(); len(keys) > 0 {
-			step := d.step(keys)
-			for _, key := range keys {
-				step.parts.add(d.partOf(key))
-			}
-			s.add(step, d.span(keys))
+		if len(d.keys) > 0 && !at.IsZero() {
+			d.bulk, d.more = tablecatalog.BulkOf(kvmachine.AsTxn(s.entry))
 		}
+		keys := d.usersKeys()
+		step := s.group(d, keys)
+		if s.trace != nil {
+			if err := s.trace.note(d, events[:n], keys, step); err != nil {
+				return err
+			}
+		}
+		events = events[n:]
 	}
+	return nil
+}
+
+// group adds the keys that a user has deleted in one revision to a group. It returns nil if there are none.
+func (s *search) group(d *deletion, keys [][]byte) *burst {
+	if len(keys) == 0 {
+		return nil
+	}
+	step := d.step(keys)
+	for _, key := range keys {
+		step.parts.add(d.partOf(key))
+	}
+	if d.bulk != 0 {
+		s.addTagged(step, d.bulk, d.more)
+	} else {
+		s.add(step, d.span(keys))
+	}
+	return step
 }
 
 // add processes the deletes of one revision. span is nil unless they may be a step of a range delete.
@@ -106,7 +140,8 @@ func segment(key []byte) string {
 }
 
 // addBatch joins the large transactions that delete one table's rows, and the small one that ends them. An undo to
-// the revision before the last would otherwise miss most rows. It returns false for any other step.
+// the revision before the last would otherwise miss most rows. It returns false for any other step. It serves the
+// transactions without a tag: those of release 0.12, and of programs that make their own batches.
 func (s *search) addBatch(step *burst) bool {
 	part := step.parts.only()
 	if part.Table == "" {
@@ -121,10 +156,32 @@ func (s *search) addBatch(step *burst) bool {
 	if b == nil || step.Time.Sub(b.lastTime) > burstGap {
 		return false
 	}
+	if b.Revision == b.LastRevision && b.parts.only().Rows < fullBatchRows {
+		return false // Nothing suggests that more was to come, so this is somebody else's delete.
+	}
 	b.extend(step)
 	s.keep(b)
 	delete(s.bursts, name)
 	return true
+}
+
+// addTagged joins the batches of a table's bulk delete, however much lies between them.
+func (s *search) addTagged(step *burst, id tablecatalog.BulkID, more bool) {
+	name := fmt.Sprint(id) // A segment ends in a slash.
+	switch b := s.bursts[name]; {
+	case b != nil:
+		b.extend(step)
+		if !more {
+			s.keep(b)
+			delete(s.bursts, name)
+		}
+	case more:
+		s.beginSeries(name, step)
+	case step.Keys >= s.opts.MinKeys:
+		s.keep(step)
+	case !s.isTooEarly(step):
+		s.addToSeries(segment(step.Prefix), step)
+	}
 }
 
 func (s *search) addToSeries(name string, step *burst) {
@@ -132,6 +189,10 @@ func (s *search) addToSeries(name string, step *burst) {
 		b.extend(step)
 		return
 	}
+	s.beginSeries(name, step)
+}
+
+func (s *search) beginSeries(name string, step *burst) {
 	s.keep(s.bursts[name])
 	if len(s.bursts) == maxBursts {
 		delete(s.bursts, name)
@@ -156,6 +217,7 @@ func (s *search) keep(b *burst) {
 		return
 	}
 	b.Parts = b.parts.list(b.Prefix)
+	b.ID = deleteID{first: b.Revision, last: b.LastRevision, minKeys: s.opts.MinKeys}.String()
 	if s.found.Deletes = append(s.found.Deletes, b.LargeDelete); len(s.found.Deletes)/2 >= s.opts.Limit {
 		s.trim()
 	}

@@ -31,8 +31,8 @@ func TestStepsOfADeleteRangeAreOneDelete(t *testing.T) {
 	step(4, "a/", 2*full, 1)
 	step(5, "a/", 3*full, 10)
 	require.Equal(t, []LargeDelete{
-		{Revision: 1, LastRevision: 4, Keys: 2*full + 1, Prefix: []byte("a/")},
-		{Revision: 5, LastRevision: 5, Keys: 10, Prefix: []byte("a/491")},
+		{ID: "1-4", Revision: 1, LastRevision: 4, Keys: 2*full + 1, Prefix: []byte("a/")},
+		{ID: "5", Revision: 5, LastRevision: 5, Keys: 10, Prefix: []byte("a/491")},
 	}, s.finish().Deletes)
 }
 
@@ -51,9 +51,9 @@ func TestSmallStepsOfADeleteRangeAreOneDelete(t *testing.T) {
 		s.observe(events, time.Time{})
 	}
 	require.Equal(t, []LargeDelete{
-		{Revision: 1, LastRevision: 7, Keys: 5*full + 562, Prefix: []byte("a/")},
-		{Revision: 8, LastRevision: 8, Keys: 1000, Prefix: []byte("a/")},
-		{Revision: 9, LastRevision: 9, Keys: 1000, Prefix: []byte("a/")},
+		{ID: "1-7", Revision: 1, LastRevision: 7, Keys: 5*full + 562, Prefix: []byte("a/")},
+		{ID: "8", Revision: 8, LastRevision: 8, Keys: 1000, Prefix: []byte("a/")},
+		{ID: "9", Revision: 9, LastRevision: 9, Keys: 1000, Prefix: []byte("a/")},
 	}, s.finish().Deletes)
 }
 
@@ -69,7 +69,7 @@ func TestSmallStepsUnderAnotherPrefixAreAnotherDelete(t *testing.T) {
 		s.observe(events, time.Time{})
 	}
 	require.Equal(t, []LargeDelete{
-		{Revision: 1, LastRevision: 2, Keys: 2*full - 1, Prefix: []byte("a/")},
-		{Revision: 3, LastRevision: 4, Keys: full + 500, Prefix: []byte("z/")},
+		{ID: "1-2", Revision: 1, LastRevision: 2, Keys: 2*full - 1, Prefix: []byte("a/")},
+		{ID: "3-4", Revision: 3, LastRevision: 4, Keys: full + 500, Prefix: []byte("z/")},
 	}, s.finish().Deletes)
 }

@@ -27,7 +27,7 @@ func TestUndoLeavesIndexesConsistentOrMarked(t *testing.T) {
 		"all rows":         {prefix: "a/t/row/", catalog: markedCatalog},
 		"one row":          {prefix: "a/t/row/1", catalog: markedCatalog, migrations: migrated},
 		"only the index":   {prefix: "a/t/index/", catalog: markedCatalog, migrations: migrated},
-		"skipped keys":     {prefix: "a/", onlyMissing: true, catalog: markedCatalog, migrations: migrated},
+		"skipped keys":     {prefix: "a/", before: "a/t/migration/", onlyMissing: true, catalog: readyCatalog},
 		"concurrent write": {prefix: "a/", during: "a/t/row/3=x", catalog: markedCatalog},
 		"rebuilt since": {
 			prefix: "a/",

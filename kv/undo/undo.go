@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
@@ -20,15 +22,24 @@ var ErrUnavailable = errors.New("undo: that state is not available")
 // Options.OnlyMissing is set. Nothing was written.
 var ErrOverwrite = errors.New("undo: refusing to discard later writes")
 
-// ErrFormerStore means that another store had the name at Options.Time, and that Options.FormerStore is not set.
-// Nothing was written.
+// ErrSeveralDeletes means that an undo to a revision or time would bring back the keys of more than one delete, or of
+// deletes that can't be traced, and that neither Options.ReviveAll nor Options.Overwrite is set. Result.Deletes lists
+// them. Nothing was written.
+var ErrSeveralDeletes = errors.New("undo: refusing to revive the keys of several deletes")
+
+// ErrIncomplete means that the undo has skipped keys which would still exist; see Result.Lost. It has made all its
+// other changes.
+var ErrIncomplete = errors.New("undo: some keys did not come back")
+
+// ErrFormerStore means that another store had the name at Options.Time or at Options.Delete, and that
+// Options.FormerStore is not set. Nothing was written.
 var ErrFormerStore = errors.New("undo: that time selects a former store")
 
 // maxPrefixes limits Options.Prefixes, and so LargeDelete.Parts.
 const maxPrefixes = 256
 
-// Options are the settings of the function Prefix. Select the keys by setting exactly one of the
-// fields Prefix, Prefixes and All. Select the past state by setting exactly one of Revision and Time.
+// Options are the settings of the function Prefix. Set exactly one of Delete, Revision and Time. Select the keys by
+// setting one of the fields Prefix, Prefixes, Table and All, which is optional with Delete.
 type Options struct {
 	// Prefix selects the keys to restore, and All selects every key.
 	Prefix []byte
@@ -36,17 +47,25 @@ type Options struct {
 	// Prefixes selects the keys under any of up to 256 prefixes, which may overlap. That of a table is its name
 	// and a slash.
 	Prefixes [][]byte
+	// Table selects the rows of a table, or only those whose keys begin with Fields. Write a field as a decimal
+	// number, true or false, an RFC 3339 time or a date, a byte array in hexadecimal, or a string. A field that starts
+	// with a double quote is a quoted Go string.
+	Table  string
+	Fields []string
+	// Delete is a LargeDelete.ID. The undo then recreates the keys that this delete removed, with their last values,
+	// except those that were written or deleted again since. It changes no key that exists.
+	Delete string
 	// Revision is the revision to return to: the last revision before the mistake.
 	Revision model.Revision
 	// Time is the time to return to. It selects the last revision that the leader had appended to
 	// its Raft log by then, according to the leader's clock.
 	Time time.Time
-	// FormerStore lets Time select, in Archive, a store that had the name then, and was since dropped, replaced
+	// FormerStore lets Time or Delete select, in Archive, a store that had the name then, and was since dropped, replaced
 	// or recovered. That store may have been somebody else's. A Revision is always one of the present store.
 	FormerStore bool
 	// Archive, if set, is a backup archive in which to look for the past state. The store's Raft
-	// log is then tried only if the archive lacks that state. The archive is not used if Revision
-	// is still in the store's history.
+	// log is then tried only if the archive lacks that state. The archive is not used if the store
+	// still has all that is needed.
 	Archive *archive.Archive
 	// ArchiveClusterID is the ID of the cluster that owns Archive. Set it to read the archive of an unrelated
 	// cluster, as after a restore from a file. An archive without an ID matches any value.
@@ -57,8 +76,11 @@ type Options struct {
 	// changed keys, and delete keys that did not exist at the selected revision or time. With neither, an undo
 	// that finds such keys fails with ErrOverwrite.
 	OnlyMissing, Overwrite bool
-	// DetachEnded restores a key even if its former lease has expired or been revoked. Such a key
-	// is restored without a lease. By default it is skipped.
+	// ReviveAll lets an undo to a revision or time recreate the keys of several deletes, including those that were
+	// deleted on purpose. Overwrite implies it.
+	ReviveAll bool
+	// DetachEnded restores the keys that would be skipped as SkipLeaseEnded or SkipDeadlineUnknown. They get no
+	// lease, and so never expire.
 	DetachEnded bool
 	// OnChange, if set, is called once for each key that differs from its past state. With
 	// OnlyMissing, it is called only for missing keys. In a dry run the calls are in key order. In
@@ -72,6 +94,15 @@ func (o Options) Validate() error {
 	all := []error{model.RangeOptions{Prefix: o.Prefix}.Validate()}
 	invalid := func(field, problem string) { all = append(all, &model.InvalidError{Field: field, Problem: problem}) }
 	switch {
+	case o.Table != "" && (o.All || len(o.Prefix) > 0 || len(o.Prefixes) > 0):
+		invalid("table", "expected either a table or a prefix, found both")
+	case o.Table != "":
+		if err := tablecatalog.CheckTableName(o.Table); err != nil {
+			invalid("table", err.Error())
+		}
+	case len(o.Fields) > 0:
+		invalid("fields", "expected a table, found none")
+	case o.Delete != "" && !o.selects():
 	case o.All == (len(o.Prefix) > 0 || len(o.Prefixes) > 0):
 		invalid("prefix", "expected either a prefix or all keys")
 	case len(o.Prefix) > 0 && len(o.Prefixes) > 0:
@@ -88,11 +119,20 @@ func (o Options) Validate() error {
 	if o.OnlyMissing && o.Overwrite {
 		invalid("overwrite", "expected either to overwrite or to restore only missing keys, found both")
 	}
-	if o.FormerStore && (o.Time.IsZero() || o.Archive == nil) {
-		invalid("former store", "expected a time and an archive to find it in")
+	if o.FormerStore && ((o.Time.IsZero() && o.Delete == "") || o.Archive == nil) {
+		invalid("former store", "expected a delete or a time and an archive to find it in")
 	}
-	if (o.Revision == 0) == o.Time.IsZero() {
-		invalid("revision", "expected either a revision or a time to return to")
+	switch _, err := parseDeleteID(o.Delete); {
+	case o.Delete == "":
+		if (o.Revision == 0) == o.Time.IsZero() {
+			invalid("revision", "expected a delete, or either a revision or a time to return to")
+		}
+	case err != nil:
+		invalid("delete", err.Error())
+	case o.Revision != 0, !o.Time.IsZero():
+		invalid("delete", "expected either a delete or a point to return to, found both")
+	case o.Overwrite, o.ReviveAll:
+		invalid("delete", "it brings back only its own keys, so it can't overwrite or revive others")
 	}
 	if o.Time.After(time.Now()) {
 		invalid("time", "expected a time in the past, found "+formatTime(o.Time))
@@ -112,13 +152,19 @@ const (
 	Delete Action = "delete"
 )
 
+func (a Action) writes() bool { return a == Create || a == Update || a == Delete }
+
 // The actions that leave a key as it is.
 const (
 	// SkipConflict means that the key changed after Prefix had read it.
 	SkipConflict Action = "conflict"
-	// SkipLeaseEnded means that the key was attached to a lease that has since expired or been
-	// revoked; see Options.DetachEnded.
+	// SkipLeaseEnded means that the key would be gone by now anyway, with its TTL or its lease.
 	SkipLeaseEnded Action = "lease-ended"
+	// SkipDeadlineUnknown means that the key's lease has ended, and that no log shows whether it had expired or was
+	// revoked. The key counts as lost.
+	SkipDeadlineUnknown Action = "deadline-unknown"
+	// SkipDuplicate means that another row now has one of the row's values in a unique index. The row counts as lost.
+	SkipDuplicate Action = "duplicate"
 	// SkipLock means that the key represents a holder or waiter of a lock or election. Restoring or
 	// deleting the key could block the lock, or give the lock two holders.
 	SkipLock Action = "lock"
@@ -156,14 +202,27 @@ type Result struct {
 	// Before is the store's revision when Prefix finished reading the current keys, before it wrote
 	// anything. To revert the undo, call Prefix again with this revision and Overwrite.
 	Before model.Revision `json:"before"`
-	// Keys counts the keys for each action. Unchanged counts the keys that already match their past
-	// state. With OnlyMissing, Unchanged counts every selected key that exists, whatever its value.
+	// Keys counts the keys for each action; a row that returns with its index entries counts once. Unchanged counts
+	// the keys that already match their past state. With OnlyMissing or Delete, it counts every selected key that exists.
 	Keys      map[Action]uint64 `json:"keys"`
 	Unchanged uint64            `json:"unchanged"`
+	// Lost counts the skipped keys that would still exist. Unless it is 0, a real run fails with ErrIncomplete.
+	Lost uint64 `json:"lost,omitzero"`
+	// Deletes is set if the undo needs Options.ReviveAll, also in a dry run. It has the oldest 100 deletes, without
+	// Parts, and counts only the keys that the undo would create. One without an ID stands for all unknown deletes.
+	Deletes []LargeDelete `json:"-"`
+	// Gap reports that some changes since Revision are in no history, log or archive. If one of the keys was
+	// written and deleted again in that time, it comes back all the same.
+	Gap bool `json:"gap,omitzero"`
 }
 
-// Prefix restores the keys that opts select. The keys get back the values and leases that they had
-// at a past revision or time.
+// Prefix takes back one delete, or restores the keys that opts select to a past revision or time. The keys get back
+// their values and leases. If a lease was revoked before its deadline, as that of a deleted row is, a new one takes
+// its place and ends at that deadline.
+//
+// An undo to a revision or time fails with ErrSeveralDeletes if it would recreate the keys of more than one delete,
+// as [Deletes] groups them. To find out, it may replay the store's log. Without the admin right, it has only the
+// history, in which neither a series nor the batches of a bulk delete are one delete.
 //
 // Prefix first determines all the changes that are needed, and keeps them in a temporary file. It
 // then writes them. If any would delete or overwrite a key, it needs Options.Overwrite. Otherwise it writes
@@ -183,8 +242,10 @@ type Result struct {
 // "@consumers/". Without such a prefix, one key of each deleted consumer is reported as SkipConsumer. With
 // OnlyMissing, a consumer that exists gets no keys back, because those would be jobs that it has finished.
 //
-// Prefix marks the indexes of a table (package kv/table) for rebuilding, unless the whole table
-// returns to its past state. The table's catalog is merged with its past value rather than replaced
+// A row of a table (package kv/table) returns together with its index entries, so the indexes stay valid. That is
+// not possible if the table was dropped or has built an index since, nor with Overwrite and a prefix. Prefix then
+// marks the indexes for rebuilding, unless the whole table returns to its past state.
+// The table's catalog is merged with its past value rather than replaced
 // or deleted. If the prefix selects all rows of a table, its migration records are restored too.
 //
 // The counter of table.NextID never goes back. If it was deleted, it returns with the highest ID in the store's log
@@ -195,8 +256,8 @@ type Result struct {
 //
 // A client needs the right to read and write the keys. If the keys had leases, the client also
 // needs the "lease" right. Reading the past state from the store's Raft log needs the admin right.
-// Prefix can fail with ErrOverwrite, ErrFormerStore, ErrUnavailable or an *archive.DamageError. It also passes on
-// errors from opts.OnChange and from the store's Range and Txn methods.
+// Prefix can fail with ErrOverwrite, ErrSeveralDeletes, ErrIncomplete, ErrFormerStore, ErrUnavailable or an
+// *archive.DamageError. It also passes on errors from opts.OnChange and from the store's Range and Txn methods.
 func Prefix[S Store](ctx context.Context, store S, opts Options) (Result, error) {
 	if err := opts.Validate(); err != nil {
 		return Result{}, err
@@ -214,13 +275,17 @@ func restore(ctx context.Context, c cluster, opts Options) (Result, error) {
 	if err := p.fill(ctx); err != nil {
 		return Result{}, err
 	}
+	if err := p.findSeveral(ctx); err != nil {
+		return Result{}, err
+	}
+	p.result.Gap = p.trace != nil && p.trace.gap
 	if err := p.refusal(); err != nil {
 		p.result.Keys = p.planned
 		return p.result, err
 	}
-	w := writer{db: c, tables: p.tables, opts: &opts, result: p.result}
+	w := writer{db: c, tables: p.tables, opts: &opts, result: p.result, conflicted: map[string]bool{}}
 	if opts.DryRun {
-		err = p.each(func(change *Change) error { return w.report(change) })
+		err = p.each(w.report)
 		return w.result, err
 	}
 	err = w.apply(ctx, p)
@@ -230,6 +295,24 @@ func restore(ctx context.Context, c cluster, opts Options) (Result, error) {
 	if err != nil {
 		done := w.result.Keys[Create] + w.result.Keys[Update] + w.result.Keys[Delete]
 		err = fmt.Errorf("undo: stopped after changing %d keys; repeat it to continue: %w", done, fault.Reason(err))
+	} else if w.result.Lost > 0 {
+		err = fmt.Errorf("%w: skipped %d that would still exist (%s)", ErrIncomplete, w.result.Lost, lossesOf(w.result))
 	}
 	return w.result, err
+}
+
+// lossesOf names the causes of Result.Lost.
+func lossesOf(r Result) string {
+	var causes []string
+	for action, cause := range map[Action]string{
+		SkipDuplicate:       "another row has a unique value; change that row, and repeat the undo",
+		SkipDeadlineUnknown: "no log shows a lease's deadline; name an archive, or detach ended leases",
+		SkipConsumer:        "a consumer was deleted; stop its workers, and overwrite its prefix under @consumers/",
+	} {
+		if r.Keys[action] > 0 {
+			causes = append(causes, fmt.Sprintf("%s: %s", action, cause))
+		}
+	}
+	slices.Sort(causes)
+	return strings.Join(causes, ". ")
 }

@@ -211,12 +211,12 @@ func TestPrefixKeepsLiveLeasesAndLeavesLocksAlone(t *testing.T) {
 			require.NoError(t, err)
 			return revision
 		}
-		require.NoError(t, errors.Join(f.store.GrantID(f.ctx, 1, time.Hour), f.store.GrantID(f.ctx, 2, time.Hour)))
+		require.NoError(t, errors.Join(f.store.GrantID(f.ctx, 1, time.Hour), f.store.GrantID(f.ctx, 2, time.Second)))
 		lock := lockqueue.Named("a/lock")
 		put(lock.Key(1, 1), 1)
 		put([]byte("a/alive"), 1)
 		good := put([]byte("a/ended"), 2)
-		require.NoError(t, f.store.Revoke(f.ctx, 2))
+		time.Sleep(2 * time.Second)
 		f.write("a/")
 		put(lock.EtcdKey(1), 1)
 

@@ -23,15 +23,26 @@ const (
 // other clients wait for each transaction.
 const stepKeys = 512
 
+// maxWaitingRows limits writer.waiting. Further rows are skipped.
+const maxWaitingRows = 256
+
 // writer makes the changes of a plan.
 type writer struct {
-	db     model.DB
+	db     cluster
 	tables *tablecatalog.Guard
 	opts   *Options
 	result Result
-	// next are the queued changes, which fit into one transaction, and bytes is their size.
-	next  []*Change
-	bytes int
+	// next are the queued changes, which fit into one transaction. keys and bytes are their size.
+	next        []*edit
+	keys, bytes int
+	// shared has the index keys that they claim or delete. No two may have the same, since guards don't see them.
+	shared map[string]bool
+	// granted has the leases that the undo has created.
+	granted map[model.LeaseID]bool
+	// waiting are rows whose unique values another row has, which may be about to go back too.
+	waiting []*edit
+	// mayWait is set while rows may join them.
+	mayWait bool
 	// inSteps is set once the changes have exceeded one transaction.
 	inSteps bool
 	// conflicted has the tables in which a key was skipped because another client has written it.
@@ -43,15 +54,17 @@ type writer struct {
 // apply first makes the changes that need no more space, so that a quota which held the past state
 // is not exceeded on the way to it.
 func (w *writer) apply(ctx context.Context, p *plan) error {
-	var migrations, consumers []*Change
-	w.conflicted = map[string]bool{}
+	var migrations, consumers []*edit
+	w.shared = map[string]bool{}
+	w.granted = map[model.LeaseID]bool{}
+	w.mayWait = w.opts.Overwrite
 	for _, growing := range []bool{false, true} {
-		err := p.each(func(c *Change) error {
+		err := p.each(func(c *edit) error {
 			_, migration := tablecatalog.Classify(c.Key)
 			switch {
 			case c.grows() != growing:
 				return nil
-			case c.Action != Create && c.Action != Update && c.Action != Delete:
+			case !c.Action.writes():
 				return w.report(c)
 			case migration:
 				migrations = append(migrations, c)
@@ -74,8 +87,14 @@ func (w *writer) apply(ctx context.Context, p *plan) error {
 	if err := w.flush(ctx); err != nil {
 		return err
 	}
+	if err := w.retryWaiting(ctx); err != nil {
+		return err
+	}
 	if err := w.revertMigrations(ctx, migrations); err != nil {
 		return err
+	}
+	if w.opts.Table != "" { // Only rows were compared, which proves nothing about marked indexes.
+		return w.tooLarge
 	}
 	for _, prefix := range w.opts.disjointPrefixes() {
 		if err := w.tables.Unmark(ctx, prefix); err != nil {
@@ -85,9 +104,24 @@ func (w *writer) apply(ctx context.Context, p *plan) error {
 	return w.tooLarge
 }
 
+// retryWaiting writes the rows that have waited for a unique value, for as long as any gets one.
+func (w *writer) retryWaiting(ctx context.Context) error {
+	for len(w.waiting) > 0 {
+		rows := w.waiting
+		w.waiting = nil
+		for i := range rows {
+			if err := w.write(ctx, rows[i:i+1]); err != nil {
+				return err
+			}
+		}
+		w.mayWait = len(w.waiting) < len(rows)
+	}
+	return nil
+}
+
 // revertMigrations changes the records of migrations. It runs last, and skips tables whose rows have not
 // all gone back, so that no row is migrated twice.
-func (w *writer) revertMigrations(ctx context.Context, changes []*Change) (err error) {
+func (w *writer) revertMigrations(ctx context.Context, changes []*edit) (err error) {
 	for i := 0; i < len(changes) && err == nil; i++ {
 		if table, _ := tablecatalog.Classify(changes[i].Key); w.conflicted[table] && changes[i].Current != nil {
 			changes[i].Action = SkipConflict
@@ -99,7 +133,7 @@ func (w *writer) revertMigrations(ctx context.Context, changes []*Change) (err e
 	return err
 }
 
-func (c *Change) grows() bool {
+func (c *edit) grows() bool {
 	return c.Past != nil && (c.Current == nil || len(c.Past.Value) > len(c.Current.Value))
 }
 
@@ -116,8 +150,23 @@ func (c *Change) op() (model.Op, model.Compare) {
 	return op, model.ModRevision(c.Key).Equals(seen)
 }
 
+// txn returns the guards and the operations of an edit. The first of each is for its own key.
+func (c *edit) txn() ([]model.Compare, []model.Op) {
+	op, guard := c.op()
+	ops := []model.Op{op}
+	for _, item := range c.With {
+		ops = append(ops, model.PutWith(item.Key, item.Value, model.PutOptions{Lease: c.Past.Lease}))
+	}
+	for _, key := range c.Without {
+		ops = append(ops, model.Delete(key))
+	}
+	return append([]model.Compare{guard}, c.claims()...), ops
+}
+
+func (c *edit) keys() int { return 1 + len(c.With) + len(c.Without) }
+
 // add queues a change, and first writes the earlier ones if their transaction is full.
-func (w *writer) add(ctx context.Context, c *Change) error {
+func (w *writer) add(ctx context.Context, c *edit) error {
 	size := 2 * len(c.Key)
 	if c.Past != nil {
 		size += len(c.Past.Value)
@@ -125,13 +174,27 @@ func (w *writer) add(ctx context.Context, c *Change) error {
 	if c.Current != nil {
 		size += len(c.Current.Value) / 16 // It is not sent, but stays in memory until it is reported.
 	}
-	if len(w.next) == txnKeys || w.bytes+size > txnBytes {
+	for _, item := range c.With {
+		size += len(item.Key) + len(item.Value)
+	}
+	shared := slices.Concat(c.Claims, c.Without)
+	collides := false
+	for _, key := range shared {
+		size += 2 * len(key)
+		collides = collides || w.shared[string(key)]
+	}
+	if w.keys+c.keys() > txnKeys || w.bytes+size > txnBytes || collides {
 		w.inSteps = w.inSteps || len(w.next) > 0
 		if err := w.flush(ctx); err != nil {
 			return err
 		}
 	}
-	w.next, w.bytes = append(w.next, c), w.bytes+size
+	for _, key := range shared {
+		w.shared[string(key)] = true
+	}
+	w.next = append(w.next, c)
+	w.keys += c.keys()
+	w.bytes += size
 	return nil
 }
 
@@ -141,21 +204,33 @@ func (w *writer) flush(ctx context.Context) error {
 	if w.inSteps {
 		keys = stepKeys
 	}
-	for changes := range slices.Chunk(w.next, keys) {
-		if err := w.write(ctx, changes); err != nil {
+	for len(w.next) > 0 {
+		n := 0
+		for size := 0; n < len(w.next) && size < keys; n++ {
+			size += w.next[n].keys()
+		}
+		if err := w.write(ctx, w.next[:n]); err != nil {
 			return err
 		}
+		w.next = w.next[n:]
 	}
-	w.next, w.bytes = nil, 0
+	w.next, w.keys, w.bytes = nil, 0, 0
+	clear(w.shared)
 	return nil
 }
 
 // write makes changes in one transaction. If some of them can't be made, it halves them until it has
 // found those.
-func (w *writer) write(ctx context.Context, changes []*Change) error {
-	ops, guards := make([]model.Op, len(changes)), make([]model.Compare, len(changes))
-	for i, c := range changes {
-		ops[i], guards[i] = c.op()
+func (w *writer) write(ctx context.Context, changes []*edit) error {
+	if err := w.grant(ctx, changes); err != nil {
+		return err
+	}
+	var guards []model.Compare
+	var ops []model.Op
+	for _, c := range changes {
+		own, writes := c.txn()
+		guards = append(guards, own...)
+		ops = append(ops, writes...)
 	}
 	done, err := w.commit(ctx, guards, ops)
 	divisible := (err == nil && !done) || errors.Is(err, model.ErrTooLarge) || errors.Is(err, model.ErrLeaseNotFound)
@@ -167,7 +242,10 @@ func (w *writer) write(ctx context.Context, changes []*Change) error {
 			return err
 		}
 		return w.write(ctx, changes[half:])
+	case errors.Is(err, model.ErrLeaseNotFound) && changes[0].takeSuccessor():
+		return w.write(ctx, changes)
 	case divisible:
+		planned := changes[0].Action
 		err := w.settle(ctx, changes[0], err)
 		if errors.Is(err, model.ErrTooLarge) {
 			w.omitTooLarge(changes[0], err)
@@ -175,6 +253,11 @@ func (w *writer) write(ctx context.Context, changes []*Change) error {
 		}
 		if err != nil {
 			return err
+		}
+		if changes[0].Action == SkipDuplicate && w.mayWait && len(w.waiting) < maxWaitingRows {
+			changes[0].Action = planned
+			w.waiting = append(w.waiting, changes[0])
+			return nil
 		}
 	}
 	for _, c := range changes {
@@ -197,15 +280,15 @@ func (w *writer) commit(ctx context.Context, guards []model.Compare, ops []model
 
 // settle decides the outcome of a single change whose transaction has failed. refusal is nil if its
 // guard did not hold.
-func (w *writer) settle(ctx context.Context, c *Change, refusal error) error {
+func (w *writer) settle(ctx context.Context, c *edit, refusal error) error {
 	if errors.Is(refusal, model.ErrLeaseNotFound) {
 		if !w.opts.DetachEnded {
 			c.Action = SkipLeaseEnded
 			return nil
 		}
 		c.Past.Lease = 0
-		op, guard := c.op()
-		done, err := w.commit(ctx, []model.Compare{guard}, []model.Op{op})
+		guards, ops := c.txn()
+		done, err := w.commit(ctx, guards, ops)
 		if done || err != nil {
 			return err
 		}
@@ -222,7 +305,11 @@ func (w *writer) settle(ctx context.Context, c *Change, refusal error) error {
 	} else if !errors.Is(err, model.ErrNotFound) {
 		return err
 	}
-	if !same(now, c.Past) { // Otherwise an attempt with an unknown outcome has made the change.
+	switch {
+	case same(now, c.Past): // An attempt with an unknown outcome has made the change.
+	case len(c.Claims) > 0 && same(now, c.Current):
+		c.Action = SkipDuplicate
+	default:
 		c.Action = SkipConflict
 		table, _ := tablecatalog.Classify(c.Key)
 		w.conflicted[table] = true
@@ -230,10 +317,16 @@ func (w *writer) settle(ctx context.Context, c *Change, refusal error) error {
 	return nil
 }
 
-func (w *writer) report(c *Change) error {
+func (w *writer) report(c *edit) error {
 	w.result.Keys[c.Action]++
+	if c.Lost || c.Action == SkipDuplicate || c.Action == SkipDeadlineUnknown {
+		w.result.Lost++
+	}
+	if table, _ := tablecatalog.Classify(c.Key); c.Action == SkipDuplicate && c.Current != nil {
+		w.conflicted[table] = true
+	}
 	if w.opts.OnChange == nil {
 		return nil
 	}
-	return w.opts.OnChange(*c)
+	return w.opts.OnChange(c.Change)
 }

@@ -2,6 +2,7 @@ package undo_test
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -95,7 +96,11 @@ func TestConsumersChangeOnlyIfAPrefixNamesThem(t *testing.T) {
 				return nil
 			}
 			_, err := undo.Prefix(f.ctx, f.store, opts)
-			require.NoError(t, err)
+			if slices.Contains(all, "consumer:"+lost+"offset") {
+				require.ErrorIs(t, err, undo.ErrIncomplete, "the consumer would still exist")
+			} else {
+				require.NoError(t, err)
+			}
 			return all
 		}
 		for _, opts := range []undo.Options{{All: true}, {All: true, Overwrite: true}, {Prefix: []byte("@")}} {

@@ -38,6 +38,15 @@ func RaisesTo(body []byte) model.Revision {
 	return c.revision
 }
 
+// RevokedLease returns the lease that an entry revokes, or 0 if it is another command.
+func RevokedLease(body []byte) model.LeaseID {
+	var c command
+	if c.decode(body, node.HighestFormat) != nil || c.kind != commandRevoke {
+		return 0
+	}
+	return c.lease
+}
+
 // DeletedRange returns the bounds of an entry's range delete, which may be the only operation of a transaction.
 // It returns nil for any other command. The bounds may be parts of body.
 func DeletedRange(body []byte) *model.Span {

@@ -31,6 +31,10 @@ type Guard struct {
 	tables map[string]*table
 	// migrations has the keys of the source's migration records.
 	migrations map[string]bool
+	// kept has the indexes that the caller maintains, by table; see Keep.
+	kept map[string]map[string]Index
+	// announces has the tables that were passed to AnnounceMarks.
+	announces map[string]bool
 	// began is the revision of the first transaction that is known to have succeeded.
 	began model.Revision
 }
@@ -52,7 +56,11 @@ type table struct {
 // NewGuard returns a Guard for a store. Unless timeout is 0, it limits each request of Unmark and
 // RevertMigrations. denied, if not nil, recognizes the errors for missing rights.
 func NewGuard(db model.DB, timeout time.Duration, denied func(error) bool) *Guard {
-	return &Guard{db: db, timeout: timeout, denied: denied, tables: map[string]*table{}, migrations: map[string]bool{}}
+	return &Guard{
+		db: db, timeout: timeout, denied: denied,
+		tables: map[string]*table{}, migrations: map[string]bool{},
+		kept: map[string]map[string]Index{}, announces: map[string]bool{},
+	}
 }
 
 func (g *Guard) isDenied(err error) bool { return err != nil && g.denied != nil && g.denied(err) }
@@ -205,7 +213,13 @@ func (g *Guard) withMarks(
 		}
 		key := catalogKey(name)
 		unchanged = append(unchanged, model.ModRevision(key).Equals(t.revision))
-		next := t.prepare(writes[name])
+		next := t.current
+		if !g.keeps(name, t) {
+			next = t.prepare(writes[name])
+		}
+		if g.announces[name] {
+			next = withMarkedRecord(next, name, ops)
+		}
 		if next == nil {
 			continue
 		}

@@ -18,6 +18,9 @@ const (
 	MarkedRecord = recordPrefix + "marked"
 )
 
+// MarksDir follows the prefix of a table's migration records in the key of a row's mark.
+const MarksDir = "~/"
+
 // withMigrationRecords adds the records of migrations that only replaced has. The keys that they announce may outlast
 // a restore, and writers would no longer look for them. It does not modify its arguments.
 func withMigrationRecords(fields, replaced map[string][]string) map[string][]string {
