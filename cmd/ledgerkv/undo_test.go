@@ -2,8 +2,10 @@ package main
 
 import (
 	"encoding/json"
+	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -23,7 +25,8 @@ func TestUndoAndDeletes(t *testing.T) {
 
 	r := s.run("deletes", "--min-keys", "2")
 	require.Regexp(t, `^REVISION +TIME +KEYS +UNDO TO +PREFIX\n3 +20\S+Z +2 +2 +a/\n$`, r.out)
-	require.Equal(t, "searched the revisions 1 to 4\n", r.err)
+	require.Regexp(t, `^to take back the 2 keys of a/:\n  \S+ undo --delete 3 --endpoints \S+\n`+
+		`searched the revisions 1 to 4\n$`, r.err)
 	require.Contains(t, s.good("deletes", "-o", "json"), `"deletes": []`)
 	require.Contains(t, s.run("deletes").err, "--min-keys")
 
@@ -52,6 +55,9 @@ dry run, nothing was changed; would restore revision 2 from the history: `+
 		"PREFIX is empty":               {"undo", "a/", "", "--revision", "1"},
 		"--only-missing or --overwrite": {"undo", "a/", "--revision", "1", "--only-missing", "--overwrite"},
 		"needs --time and --archive":    {"undo", "a/", "--revision", "1", "--former-store"},
+		"expected the ID":               {"undo", "--delete", "last"},
+		"a point to return to":          {"undo", "--delete", "3", "--revision", "1"},
+		"--table is empty":              {"undo", "--table", "", "a", "--revision", "1"},
 		"at least 1":                    {"deletes", "--limit", "0"},
 	} {
 		s.refused(cli.ExitMisuse, want, args...)
@@ -105,11 +111,65 @@ func TestUndoAsksBeforeItDiscardsLaterWritesInSeveralTables(t *testing.T) {
 	require.Equal(t, want, s.good("range"))
 }
 
+// paste runs the last undo line that a command has printed.
+func paste(t *testing.T, printed string) {
+	t.Helper()
+	lines := regexp.MustCompile(`undo --.*|undo \S+ --delete.*`).FindAllString(printed, -1)
+	require.NotEmpty(t, lines, printed)
+	r := run(append(strings.Fields(lines[len(lines)-1]), "--timeout", patience.String())...)
+	require.Zero(t, r.status, r.err)
+}
+
+func TestThePrintedLineTakesBackOneDeleteOfSeveral(t *testing.T) {
+	t.Parallel()
+	s := oneNode(t)
+	s.good("group", "create", "acme")
+	s.flags = []string{"--group", "acme"}
+	s.good("put", "t/catalog", `{"format":1,"encoding":{"codec":"json","key":"string,string"}}`)
+	for _, key := range []string{"t/row/a 1", "t/row/a 2", "t/row/b 1", "t/row/b 2"} {
+		s.good("put", key, "{}")
+	}
+	s.good("del", "--prefix", "t/row/a ")
+	s.good("del", "--prefix", "t/row/b 2")
+	s.good("put", "t/row/b 2", "{}")
+	keys := func() string { return strings.NewReplacer("\t{}\n", ",").Replace(s.good("table", "rows", "t")) }
+	paste(t, s.run("deletes", "--min-keys", "2").err)
+	require.Equal(t, "a 1,a 2,b 1,b 2,", keys())
+
+	script := filepath.Join(t.TempDir(), "mistake.txn")
+	var mistake strings.Builder
+	for i := range 10 {
+		s.good("put", fmt.Sprint("keys/", i), "v")
+		fmt.Fprintf(&mistake, "then del keys/%d\n", i)
+	}
+	require.NoError(t, os.WriteFile(script, []byte(mistake.String()), 0o600))
+	words := strings.Fields(s.good("put", "keys/leaked", "v"))
+	good := words[len(words)-1]
+	s.good("txn", script)
+	s.good("del", "keys/leaked")
+	r := s.run("undo", "keys/", "--revision", good, "--only-missing")
+	require.Equal(t, cli.ExitUnequal, r.status)
+	require.Regexp(t, `(?s)^10 missing under keys/, .*\n1 missing under keys/leaked, .*pass --revive-all`, r.err)
+	require.Empty(t, s.good("range", "keys/"))
+	require.Contains(t, s.good("undo", "keys/", "--revision", good, "--dry-run", "-o", "json"), `"undo":`)
+	first, _, _ := strings.Cut(r.err, "\n")
+	paste(t, first)
+	require.Equal(t, 10, strings.Count(s.good("range", "keys/"), "\n"))
+	s.good("undo", "keys/", "--revision", good, "--revive-all")
+	require.Equal(t, "v", s.good("get", "keys/leaked"))
+
+	s.good("del", "--prefix", "t/row/")
+	s.good("undo", "--table", "t", "b", "--revision", good)
+	require.Equal(t, "b 1,b 2,", keys())
+}
+
 func TestUndoReadsAFormerStoreOnlyOnRequest(t *testing.T) {
 	t.Parallel()
 	s, backups := oneNode(t), t.TempDir()
 	s.good("group", "create", "acme")
 	s.good("put", "--group", "acme", "plan", "gold")
+	s.good("put", "--group", "acme", "gone", "v")
+	s.good("del", "--group", "acme", "gone")
 	then := time.Now().Format(time.RFC3339Nano)
 	require.Zero(t, s.createBackup(backups).status)
 	s.good("group", "drop", "acme")
@@ -120,6 +180,8 @@ func TestUndoReadsAFormerStoreOnlyOnRequest(t *testing.T) {
 	require.Empty(t, s.good("range", "--group", "acme"))
 	s.good(append(undo, "--former-store")...)
 	require.Equal(t, "plan\tgold\n", s.good("range", "--group", "acme"))
+	paste(t, s.run("deletes", "--group", "acme", "--min-keys", "1", "--since", "1h ago", "--archive", backups).err)
+	require.Equal(t, "gone\tv\nplan\tgold\n", s.good("range", "--group", "acme"))
 }
 
 func TestUndoAndDeletesReadADamagedEncryptedArchiveOfAnotherCluster(t *testing.T) {
@@ -148,7 +210,7 @@ func TestUndoAndDeletesReadADamagedEncryptedArchiveOfAnotherCluster(t *testing.T
 	require.Regexp(t, `PREFIX\n.* a/1\n.* b/1\n$`, s.good("deletes", "--min-keys", "1"))
 	require.Regexp(t, `PREFIX\n.* b/1\n$`, s.good("deletes", "--min-keys", "1", "--limit", "1"))
 	require.Regexp(t, `PREFIX\n.* b/1\n$`, s.good("deletes", "--min-keys", "1", "--since", between))
-	require.Contains(t, s.good("undo", "--all", "--time", before), "lease-ended a/1")
+	s.refused(cli.ExitUnequal, "deadline-unknown", "undo", "--all", "--time", before)
 	require.Contains(t, s.good("undo", "--all", "--time", before, "--detach-ended"), "1 created")
 	s.flags = nil
 	require.Equal(t, "a/1\tv\nb/1\tv\n", s.good("range"))

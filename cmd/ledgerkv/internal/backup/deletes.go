@@ -11,6 +11,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
+	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/connect"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/output"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/units"
 	"github.com/ledgerkv/ledgerkv/internal/base/text"
@@ -21,12 +22,14 @@ import (
 func deletesVerb() cli.Verb {
 	return cli.Verb{
 		Name:  "deletes",
-		Short: "list recent large deletes, and the revisions to pass to undo",
+		Short: "list recent large deletes, and the lines that undo them",
 		Long: `Lists recent deletes of at least --min-keys keys, oldest first. Each line shows the revision and
-time of the delete, the number of keys, the revision to pass to "undo", and the keys' common prefix.
-A delete in several tables shows the prefix of each, with its number of rows; "undo" takes them all.
-The command can combine a series of smaller deletes, or the batches of a table's bulk delete, into one
-line, if each follows the previous one within a second. Deletes are grouped into series by the first
+time of the delete, the number of keys, the revision before it, and the keys' common prefix. A delete
+in several tables shows the prefix of each, with its number of rows. Below, on standard error, is the
+"undo" line that takes back exactly each delete.
+
+The steps of a large delete, or of a table's bulk delete, are one delete. So is a series of smaller
+deletes, if each follows the previous one within a second. Deletes are grouped into series by the first
 path segment of their keys, such as topics/.
 
 Only what users deleted is listed, which includes the keys of a revoked lease. Expired keys are not, nor
@@ -73,10 +76,12 @@ can be older than --since, and are not combined into a series.`,
 					}
 					if slices.ContainsFunc(found.Deletes, inFormerStore) {
 						fmt.Fprintln(call.Err, "a delete without a revision was in an earlier store of this name; "+
-							"undo it with --time and --former-store, and use --dry-run if its time is unknown")
+							"its line copies the keys into the present store")
 					}
 					if past.out == output.JSON {
-						return output.WriteJSON(call.Out, newDeletesJSON(&found))
+						return output.WriteJSON(call.Out, deletesJSON{
+							describeDeletes(call, found.Deletes), found.More, found.From, found.To,
+						})
 					}
 					return printDeletes(call, &found)
 				})
@@ -87,14 +92,27 @@ can be older than --since, and are not combined into a series.`,
 
 func inFormerStore(d undo.LargeDelete) bool { return d.Revision == 0 }
 
+func timeOfDelete(d *undo.LargeDelete) string {
+	if d.Time.IsZero() {
+		return "unknown"
+	}
+	return d.Time.Format("2006-01-02T15:04:05.000Z07:00")
+}
+
+// undoLine returns the command line that takes back a delete, as far as the arguments select it.
+func undoLine(call *cli.Call, d *undo.LargeDelete, args ...string) string {
+	words := []string{"--delete", d.ID}
+	if inFormerStore(*d) {
+		words = append(words, "--former-store")
+	}
+	given := call.Given("table", "group", "archive", "archive-cluster-id", "identity", "salvage")
+	return connect.Line(call, "undo", slices.Concat(words, given, []string{"--"}, args)...)
+}
+
 func printDeletes(call *cli.Call, found *undo.Found) error {
 	w := tabwriter.NewWriter(call.Out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(w, "REVISION\tTIME\tKEYS\tUNDO TO\tPREFIX")
 	for _, d := range found.Deletes {
-		at := "unknown"
-		if !d.Time.IsZero() {
-			at = d.Time.Format("2006-01-02T15:04:05.000Z07:00")
-		}
 		revision, undoTo := "-", "-"
 		switch {
 		case !inFormerStore(d):
@@ -102,9 +120,12 @@ func printDeletes(call *cli.Call, found *undo.Found) error {
 		case !d.Time.IsZero():
 			undoTo = d.Time.Add(-time.Nanosecond).Format(time.RFC3339Nano)
 		}
-		fmt.Fprintf(w, "%s\t%s\t%d\t%s\t%s\n", revision, at, d.Keys, undoTo, describeKeys(&d))
+		fmt.Fprintf(w, "%s\t%s\t%d\t%s\t%s\n", revision, timeOfDelete(&d), d.Keys, undoTo, describeKeys(&d))
 	}
 	err := w.Flush()
+	for _, d := range found.Deletes { // Scripts read the columns on the standard output.
+		fmt.Fprintf(call.Err, "to take back the %d keys of %s:\n  %s\n", d.Keys, describeKeys(&d), undoLine(call, &d))
+	}
 	switch {
 	case found.From == 0:
 		fmt.Fprintln(call.Err, "found no revisions in that time")
@@ -147,6 +168,8 @@ type deletesJSON struct {
 }
 
 type deleteJSON struct {
+	ID           string          `json:"id,omitempty"`
+	Undo         string          `json:"undo,omitempty"`
 	Revision     client.Revision `json:"revision,omitzero"`
 	LastRevision client.Revision `json:"last_revision,omitzero"`
 	Time         time.Time       `json:"time,omitzero"`
@@ -164,17 +187,21 @@ type partJSON struct {
 	Rows         uint64  `json:"rows,omitzero"`
 }
 
-func newDeletesJSON(found *undo.Found) deletesJSON {
-	out := deletesJSON{Deletes: []deleteJSON{}, More: found.More, From: found.From, To: found.To}
-	for _, d := range found.Deletes {
-		line := deleteJSON{Revision: d.Revision, LastRevision: d.LastRevision, Time: d.Time, Keys: d.Keys}
+// describeDeletes returns deletes as JSON. args are as for undoLine.
+func describeDeletes(call *cli.Call, deletes []undo.LargeDelete, args ...string) []deleteJSON {
+	out := []deleteJSON{}
+	for _, d := range deletes {
+		line := deleteJSON{ID: d.ID, Revision: d.Revision, LastRevision: d.LastRevision, Time: d.Time, Keys: d.Keys}
+		if d.ID != "" {
+			line.Undo = undoLine(call, &d, args...)
+		}
 		line.Prefix, line.PrefixBase64 = text.OrBase64(d.Prefix)
 		for _, p := range d.Parts {
 			part := partJSON{Keys: p.Keys, Table: p.Table, Rows: p.Rows}
 			part.Prefix, part.PrefixBase64 = text.OrBase64(p.Prefix)
 			line.Parts = append(line.Parts, part)
 		}
-		out.Deletes = append(out.Deletes, line)
+		out = append(out, line)
 	}
 	return out
 }

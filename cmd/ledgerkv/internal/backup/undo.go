@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/client"
@@ -20,13 +21,17 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/undo"
 )
 
-const undoHelp = `In a running store, restores the keys that start with a PREFIX to their state at --revision or --time.
-A table's prefix is its name and a slash. The "deletes" command lists large deletes, each with its
-prefixes and the revision to pass to --revision.
+const undoHelp = `In a running store, takes back the delete that --delete names, and nothing else. The "deletes" command
+prints that line for each large delete. Keys that were written or deleted again since stay as they are.
 
-The command recreates deleted keys. If other keys were changed or created since then, it prints their
-numbers and writes nothing. Pass --only-missing to keep those keys, or --overwrite to revert and
-delete them. Streams are not reverted, and consumers only if a PREFIX begins with @consumers/.
+With --revision or --time, the command instead restores the keys that start with a PREFIX to their state
+then. If other keys were changed or created since, it prints their numbers and writes nothing. Pass
+--only-missing to keep those keys, or --overwrite to revert and delete them. If the missing keys went in
+several deletes, it lists those and writes nothing, unless you pass --revive-all or --overwrite.
+
+With --table, the arguments are the leading fields of the rows' keys, as for "table rows". A PREFIX or
+--table also narrows --delete. Rows return with their index entries, and rows and keys with their
+deadlines. Streams are not reverted, and consumers only by --delete or a PREFIX under @consumers/.
 
 The command looks for the past state first in the store's history, then in the backup archive given
 by --archive, and then in the retained part of the store's Raft log. With authentication, reading
@@ -40,10 +45,14 @@ transactions, so it is not atomic. You can repeat an interrupted undo while the 
 available. Pass the same revision or absolute time. The command skips and reports keys for these
 reasons:
 
-  conflict     the key changed after the command had read it
-  lease-ended  the key had a lease that has ended; --detach-ended restores the key without a lease
-  lock         the key belongs to a lock or an election
-  consumer     the key's consumer was deleted and no PREFIX names it, or it exists and --only-missing is set
+  lease-ended       the key would be gone by now, with its TTL or lease
+  lock              the key belongs to a lock or an election
+  conflict          the key changed after the command had read it
+  duplicate         another row now has one of the row's unique values
+  deadline-unknown  the key's lease has ended, and no log shows whether it had expired
+  consumer          the key's consumer exists, or was deleted and no PREFIX names it
+
+It fails if it has skipped a key that would still exist.
 
 With -o json, the command prints one line for each change or skipped key, and then the totals.
 --timeout does not limit the total duration of the undo.`
@@ -51,9 +60,11 @@ With -o json, the command prints one line for each change or skipped key, and th
 func undoVerb() cli.Verb {
 	return cli.Verb{
 		Name: "undo", Args: "[PREFIX...]", Max: -1,
-		Short: "revert the keys under a prefix to an earlier revision or time",
+		Short: "take back a delete, or revert keys or rows to an earlier revision or time",
 		Long:  undoHelp,
 		Examples: [][2]string{
+			{"@ undo --delete 42-57", "take back a delete that \"deletes\" has listed"},
+			{"@ undo --table orders acme --delete 42-57", "only the rows whose key has the first field acme"},
 			{"@ undo topics/ --revision 41 --dry-run", "show how topics/ differs from revision 41"},
 			{"@ undo topics/ --revision 41 --only-missing", "bring back deleted keys, and keep newer writes"},
 			{"@ undo orders/ customers/ --revision 41 --overwrite", "take two tables back, and discard newer writes"},
@@ -61,21 +72,26 @@ func undoVerb() cli.Verb {
 		},
 		Exits: map[int]string{
 			cli.ExitNotFound: "the past state is not available, or the command reads an archive that holds no backup",
-			cli.ExitUnequal:  "the undo needs --only-missing or --overwrite, or keys were skipped because of conflicts",
+			cli.ExitUnequal: "the undo needs --only-missing, --revive-all or --overwrite, " +
+				"or has skipped keys that would still exist",
 		},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
 			var u undoCommand
 			u.past.define(flags)
 			u.point.define(flags)
+			flags.StringVar(&u.opts.Delete, "delete", "", "take back the delete with this `ID`, which \"deletes\" prints")
+			flags.StringVar(&u.opts.Table, "table", "", "select rows of the table with this `name`, instead of a prefix")
+			flags.BoolVar(&u.opts.ReviveAll, "revive-all", false,
+				"create the missing keys even if they went in several deletes, some of which may have been intended")
 			flags.BoolVar(&u.opts.All, "all", false, "restore all keys instead of a prefix")
 			flags.BoolVar(&u.opts.DryRun, "dry-run", false, "print the differences, and change nothing")
 			flags.BoolVar(&u.opts.OnlyMissing, "only-missing", false, "only create the keys that are missing now")
 			flags.BoolVar(&u.opts.Overwrite, "overwrite", false,
 				"also revert the keys that were changed, and delete those that were created")
 			flags.BoolVar(&u.formerStore, "former-store", false,
-				"let --time select a store in --archive that had the name then, and was dropped, replaced or recovered")
+				"let --time or --delete select a store in --archive that was since dropped, replaced or recovered")
 			flags.BoolVar(&u.opts.DetachEnded, "detach-ended", false,
-				"if a key's lease has ended, restore the key without a lease")
+				"restore the keys that are skipped because their lease has ended; they then never expire")
 			return u.run
 		},
 	}
@@ -134,24 +150,8 @@ type undoCommand struct {
 }
 
 func (u *undoCommand) run(ctx context.Context, call *cli.Call) error {
-	if err := u.point.check(call); err != nil {
+	if err := u.check(call); err != nil {
 		return err
-	}
-	for _, prefix := range call.Args {
-		u.opts.Prefixes = append(u.opts.Prefixes, []byte(prefix))
-	}
-	u.opts.Revision, u.opts.Time = client.Revision(u.point.revision), u.point.time.Time
-	switch err := u.opts.Validate(); {
-	case u.opts.All == (len(call.Args) > 0):
-		return cli.Misuse("expected either a PREFIX or --all")
-	case !call.AnyGiven("revision", "time"):
-		return cli.Misuse(`expected --revision or --time; "deletes" lists the revisions of large deletes`)
-	case u.opts.OnlyMissing && u.opts.Overwrite:
-		return cli.Misuse("expected either --only-missing or --overwrite")
-	case u.formerStore && (!call.AnyGiven("time") || !call.AnyGiven("archive")):
-		return cli.Misuse("--former-store needs --time and --archive")
-	case err != nil:
-		return cli.Misuse("%v", err)
 	}
 	return u.past.with(ctx, call, func(c *client.Client, from *archive.Archive, progress *output.ProgressLine) error {
 		w := bufio.NewWriter(call.Out)
@@ -164,33 +164,102 @@ func (u *undoCommand) run(ctx context.Context, call *cli.Call) error {
 		}
 		result, err := undo.Prefix(ctx, c, u.opts)
 		progress.Clear()
-		refused := errors.Is(err, undo.ErrOverwrite)
-		if err == nil || refused {
-			err = u.printResult(w, &result, refused)
+		refused := errors.Is(err, undo.ErrOverwrite) || errors.Is(err, undo.ErrSeveralDeletes)
+		var incomplete error
+		if errors.Is(err, undo.ErrIncomplete) {
+			incomplete = err
 		}
-		err = errors.Join(err, w.Flush())
-		if err == nil && result.Origin == undo.FromArchive && !u.opts.Time.IsZero() {
-			if catalog, err := from.Open(ctx); err == nil { // The undo has succeeded either way.
-				warnIfUnarchived(call.Err, catalog, c.Group(), u.opts.Time)
-			}
+		if err == nil || refused || incomplete != nil {
+			err = u.printResult(call, w, &result, refused)
 		}
-		switch conflicts := result.Keys[undo.SkipConflict]; {
+		switch err = errors.Join(err, w.Flush()); {
 		case errors.Is(err, undo.ErrUnavailable):
 			return cli.Exit(cli.ExitNotFound, err)
 		case errors.Is(err, undo.ErrFormerStore):
 			return fmt.Errorf("%w; to copy its keys into the present store, pass --former-store", err)
 		case err != nil:
 			return err
-		case refused:
-			return cli.Exit(cli.ExitUnequal, errors.New(askForChoice(&result)))
-		case conflicts > 0:
-			return cli.Exit(cli.ExitUnequal, fmt.Errorf(
-				"other clients wrote %d keys during the undo, and those were kept; --overwrite reverts them", conflicts))
-		case !u.opts.Overwrite && result.Keys[undo.Update]+result.Keys[undo.Delete] > 0: // in a dry run
-			fmt.Fprintln(call.Err, askForChoice(&result))
 		}
-		return nil
+		if result.Origin == undo.FromArchive && !u.opts.Time.IsZero() {
+			if catalog, err := from.Open(ctx); err == nil { // The undo has succeeded either way.
+				warnIfUnarchived(call.Err, catalog, c.Group(), u.opts.Time)
+			}
+		}
+		return u.conclude(call, &result, refused, incomplete)
 	})
+}
+
+// check completes the options from the arguments.
+func (u *undoCommand) check(call *cli.Call) error {
+	if err := u.point.check(call); err != nil {
+		return err
+	}
+	if u.opts.Table != "" {
+		u.opts.Fields = call.Args
+	} else {
+		for _, prefix := range call.Args {
+			u.opts.Prefixes = append(u.opts.Prefixes, []byte(prefix))
+		}
+	}
+	u.opts.Revision, u.opts.Time = client.Revision(u.point.revision), u.point.time.Time
+	narrowed := len(call.Args) > 0 || u.opts.Table != ""
+	switch err := u.opts.Validate(); {
+	case u.opts.All && narrowed, !u.opts.All && !narrowed && u.opts.Delete == "":
+		return cli.Misuse("expected either a PREFIX or --all, or else --table or --delete")
+	case !call.AnyGiven("delete", "revision", "time"):
+		return cli.Misuse(`expected --delete, --revision or --time; "deletes" prints the line for each large delete`)
+	case u.opts.OnlyMissing && u.opts.Overwrite:
+		return cli.Misuse("expected either --only-missing or --overwrite")
+	case u.formerStore && (!call.AnyGiven("time", "delete") || !call.AnyGiven("archive")):
+		return cli.Misuse("--former-store needs --time and --archive, or --delete and --archive")
+	case err != nil:
+		return cli.Misuse("%v", err)
+	}
+	return nil
+}
+
+// conclude prints what the user has to decide, and chooses the exit status. A dry run only prints it.
+func (u *undoCommand) conclude(call *cli.Call, r *undo.Result, refused bool, incomplete error) error {
+	if r.Gap && !refused {
+		fmt.Fprintf(call.Err, "warning: some changes since revision %d are in no log or archive; "+
+			"a key that was written and deleted again in that time comes back too\n", r.Revision)
+	}
+	var choices []string
+	if !u.opts.Overwrite && r.Keys[undo.Update]+r.Keys[undo.Delete] > 0 {
+		choices = append(choices, askForChoice(r))
+	}
+	if len(r.Deletes) > 0 {
+		u.listDeletes(call, r.Deletes)
+		choices = append(choices, "this undo would revive the keys of more than one delete, or of unknown ones; "+
+			"take back one with its line, or pass --revive-all to revive all")
+	}
+	switch conflicts := r.Keys[undo.SkipConflict]; {
+	case refused:
+		return cli.Exit(cli.ExitUnequal, errors.New(strings.Join(choices, "\n")))
+	case incomplete != nil:
+		return cli.Exit(cli.ExitUnequal, incomplete)
+	case conflicts > 0:
+		return cli.Exit(cli.ExitUnequal, fmt.Errorf(
+			"other clients wrote %d keys during the undo, and those were kept; --overwrite reverts them", conflicts))
+	case r.Lost > 0:
+		choices = append(choices, fmt.Sprintf("this undo would skip %d keys that would still exist, and fail", r.Lost))
+	}
+	for _, choice := range choices {
+		fmt.Fprintln(call.Err, choice)
+	}
+	return nil
+}
+
+// listDeletes prints deletes, each with a line that takes back its share of the selected keys.
+func (u *undoCommand) listDeletes(call *cli.Call, deletes []undo.LargeDelete) {
+	for _, d := range deletes {
+		keys := fmt.Sprintf("%d missing under %s", d.Keys, text.OnLine(d.Prefix))
+		if d.ID == "" {
+			fmt.Fprintf(call.Err, "%s, deleted at unknown times\n", keys)
+			continue
+		}
+		fmt.Fprintf(call.Err, "%s, deleted at %s: %s\n", keys, timeOfDelete(&d), undoLine(call, &d, call.Args...))
+	}
 }
 
 // askForChoice describes an undo that would discard later writes.
@@ -254,13 +323,14 @@ func briefValue(item *client.Item) string {
 	return strconv.Quote(string(item.Value))
 }
 
-func (u *undoCommand) printResult(w io.Writer, r *undo.Result, refused bool) error {
+func (u *undoCommand) printResult(call *cli.Call, w io.Writer, r *undo.Result, refused bool) error {
 	if u.past.out == output.JSON {
 		return output.WriteJSONLine(w, struct {
 			*undo.Result
-			DryRun  bool `json:"dry_run"`
-			Refused bool `json:"refused,omitempty"`
-		}{r, u.opts.DryRun, refused})
+			DryRun  bool         `json:"dry_run"`
+			Refused bool         `json:"refused,omitempty"`
+			Deletes []deleteJSON `json:"deletes,omitempty"`
+		}{r, u.opts.DryRun, refused, describeDeletes(call, r.Deletes, call.Args...)})
 	}
 	created, updated, deleted := r.Keys[undo.Create], r.Keys[undo.Update], r.Keys[undo.Delete]
 	outcome := "restored"
@@ -270,9 +340,13 @@ func (u *undoCommand) printResult(w io.Writer, r *undo.Result, refused bool) err
 		outcome = "refused, nothing was changed; would restore"
 	}
 	skipped := r.Keys[undo.SkipConflict] + r.Keys[undo.SkipLeaseEnded] + r.Keys[undo.SkipLock] +
-		r.Keys[undo.SkipConsumer]
-	_, err := fmt.Fprintf(w, "%s revision %d from the %s: %d created, %d updated, %d deleted, %d skipped, %d unchanged\n",
-		outcome, r.Revision, r.Origin, created, updated, deleted, skipped, r.Unchanged)
+		r.Keys[undo.SkipConsumer] + r.Keys[undo.SkipDuplicate] + r.Keys[undo.SkipDeadlineUnknown]
+	what := fmt.Sprint("revision ", r.Revision)
+	if u.opts.Delete != "" {
+		what = "the keys of delete " + u.opts.Delete
+	}
+	_, err := fmt.Fprintf(w, "%s %s from the %s: %d created, %d updated, %d deleted, %d skipped, %d unchanged\n",
+		outcome, what, r.Origin, created, updated, deleted, skipped, r.Unchanged)
 	if err == nil && !u.opts.DryRun && !refused && created+updated+deleted > 0 {
 		_, err = fmt.Fprintf(w, "to revert this, undo to --revision %d\n", r.Before)
 	}
