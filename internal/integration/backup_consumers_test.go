@@ -76,6 +76,10 @@ func TestConsumersStayWithTheirStreams(t *testing.T) {
 					err = kv.Restore(ctx, s, strings.NewReader(file), kv.RestoreOptions{Overwrite: step == "overwrite"})
 				case "undo":
 					_, err = undo.Prefix(ctx, s, undo.Options{All: true, Revision: past, Overwrite: true})
+					if strings.HasPrefix(steps, "delete-everything") {
+						require.ErrorIs(t, err, undo.ErrIncomplete, "the consumer is still missing")
+						err = nil
+					}
 				case "undo-consumers":
 					opts := undo.Options{Prefix: []byte(consumerkeys.Prefix), Revision: past, Overwrite: true}
 					_, err = undo.Prefix(ctx, s, opts)
