@@ -200,7 +200,7 @@ func (p *placedTour) backups() {
 		`"revision"`)
 	require.NotEmpty(p.t, listed)
 	undo := "undo --all --archive " + archive + " --time " + listed[len(listed)-4]
-	p.prints(undo+" --former-store", "from the archive")
+	p.prints(undo+" --former-store --revive-all", "from the archive")
 	p.prints("table rows items --index name pencil", "0.5")
 	p.prints("restore --overwrite "+file, "")
 }
