@@ -148,7 +148,7 @@ func (m Members) PlanReplacement(old, id, address string) ([]MemberChange, error
 	x, added := m.Member(id)
 	for _, other := range m.Members {
 		if other.Replaces == old && other.ID != id {
-			return nil, fmt.Errorf("%s is to replace %s already; ledgerkv member remove %s cancels that",
+			return nil, fmt.Errorf("%s is to replace %s already; to cancel that, run: ledgerkv member remove %s",
 				other.ID, old, other.ID)
 		}
 	}

@@ -44,7 +44,7 @@ func TestBackupListIsSortedAndShowsWhenEachStoreBegan(t *testing.T) {
 	t.Parallel()
 	_, backups := nodeWithReusedName(t)
 	const times = ` +store +20\S+Z +20\S+Z .*\n`
-	require.Regexp(t, `SIZE\njobs \(dropped\)`+times+`jobs`+times+`kv `, succeed(t, "backup", "list", backups))
+	require.Regexp(t, `SIZE +ID\njobs \(dropped\)`+times+`jobs`+times+`kv `, succeed(t, "backup", "list", backups))
 	require.Regexp(t, `(?s)"jobs".*"jobs".*"kv"`, succeed(t, "backup", "list", backups, "-o", "json"))
 }
 

@@ -42,7 +42,8 @@ func TestGroupRestore(t *testing.T) {
 
 	future := []string{"group", "restore", "late", "--from", "acme", "--time", "2200-01-01T00:00:00Z"}
 	o.refused(cli.ExitFailed, "the archive has", future...)
-	require.Contains(t, o.good(append(future, "--accept-loss")...), `paused until "stream resume --all --group late"`)
+	require.Contains(t, o.good(append(future, "--accept-loss")...),
+		"paused until: ledgerkv stream resume --all --group late --endpoints ")
 	require.Equal(t, "resumed\n", o.good("stream", "resume", "--all", "--group", "late"))
 	require.Equal(t, "new", o.good("get", "--group", "late", "k"))
 

@@ -13,6 +13,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/backup"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cluster"
+	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/connect"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/data"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/output"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/serve"
@@ -43,6 +44,7 @@ func program() *cli.Program {
 		Check: func(v *cli.Verb, flags *flag.FlagSet, call *cli.Call) error {
 			return cmp.Or(checkEmptyArguments(v, flags, call), backup.CheckArchiveAsFile(v, call))
 		},
+		Advise: connect.Complete,
 		About: `LedgerKV is a replicated commit log and a consistent key-value store. This program is both its
 server and its client. To get started, run "ledgerkv dev".`,
 		Epilogue: `Client commands connect to the addresses in --endpoints, which defaults to $LEDGERKV_ENDPOINTS. If

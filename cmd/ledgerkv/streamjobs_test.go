@@ -99,7 +99,7 @@ func TestOperatorsSeeAndSteerJobs(t *testing.T) {
 
 // checkAPausedStoreIsShownAndResumed needs the workers "w" of the stream "q".
 func (s session) checkAPausedStoreIsShownAndResumed() {
-	const hint = "paused until: ledgerkv stream resume --all --group kv\n"
+	const hint = "paused until: ledgerkv stream resume --all --group kv --endpoints "
 	s.good("put", "@consumers/%paused", "")
 	require.Contains(s.t, s.good("stream", "consumers"), hint)
 	require.Contains(s.t, s.good("stream", "consumers", "-o", "json"), `"paused": true`)

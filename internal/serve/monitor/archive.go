@@ -118,7 +118,7 @@ func archiveFailing(m *Monitor) string {
 	}
 	if archiveRefuses(m) {
 		cause := cmp.Or(a.Problem.Load(), new("it belongs to another cluster; choose another destination or, if this "+
-			`cluster replaces that one, run "ledgerkv backup create --take-over"`))
+			`cluster replaces that one, run "ledgerkv backup create --take-over ARCHIVE"`))
 		return "the archive is failing: this cluster's backups are refused, so a restore would lack its writes: " + *cause
 	}
 	if problem := cmp.Or(a.Problem.Load(), a.RecordProblem.Load()); problem != nil {
@@ -132,8 +132,8 @@ func archiveFailing(m *Monitor) string {
 			"destination, and that all nodes share it", state)
 	}
 	if text := a.recentDamage(); text != "" {
-		return `the archive has lost files, so earlier times may not be restorable; run "ledgerkv backup verify", ` +
-			"and check what else removes files there: " + text
+		return "the archive has lost files, so earlier times may not be restorable; " +
+			`run "ledgerkv backup verify ARCHIVE", ` + "and check what else removes files there: " + text
 	}
 	if problem := cmp.Or(a.PruneProblem.Load(), a.DeleteProblem.Load()); problem != nil {
 		return "old backups can't be removed from the archive: " + *problem

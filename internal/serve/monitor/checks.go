@@ -61,7 +61,8 @@ func isDrained(m *Monitor) string {
 	if n := m.node.Load(); n == nil || !n.DeclinesLeadership() {
 		return ""
 	}
-	return "the node is drained; ledgerkv undrain or a restart ends that"
+	return "the node is drained; to end that, restart it, or run: ledgerkv undrain " +
+		diagnosis.Argument(m.opts.ID.Name(), "NODE")
 }
 
 // isOpening reports the progress of the start until every group is open.

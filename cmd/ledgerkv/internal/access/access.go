@@ -53,7 +53,7 @@ func defineList[T any](name string, rows func(state *access.State, args []string
 					return err
 				}
 				if authDisabled(state) {
-					fmt.Fprintln(call.Err, "warning:", disabledNote())
+					fmt.Fprintln(call.Err, "warning:", disabledNote(call))
 				}
 				if cmd.out == output.JSON {
 					return output.WriteJSON(call.Out, map[string][]T{name: rows(state, call.Args)})
@@ -104,12 +104,17 @@ func notFoundError(text string, args ...any) error {
 	return cli.Exit(cli.ExitNotFound, fmt.Errorf(text, args...))
 }
 
+// line returns a command line for the same users as call.
+func line(call *cli.Call, verb string, args ...string) string {
+	return connect.Line(call, verb, append(append(call.Given("group"), "--"), args...)...)
+}
+
 // checkRoles refuses roles that do not exist, which may be misspelt.
-func checkRoles(state *access.State, roles []string) error {
+func checkRoles(call *cli.Call, state *access.State, roles []string) error {
 	for _, name := range roles {
 		if _, ok := state.Role(name); !ok {
-			return notFoundError("there is no role %q; create it first: %s role set %s RULE...",
-				name, output.ProgramName(), output.ShellQuoted(name))
+			return notFoundError("there is no role %q; create it first: %s",
+				name, line(call, "role set", name, "RULE..."))
 		}
 	}
 	return nil

@@ -10,15 +10,14 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
-	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/output"
 	"github.com/ledgerkv/ledgerkv/kv/access"
 )
 
 // authDisabled reports whether a cluster allows everything although it has users.
 func authDisabled(state *access.State) bool { return state.HasUsers() && !state.AuthEnabled() }
 
-func disabledNote() string {
-	return fmt.Sprintf(`authentication is disabled, so users have no effect until "%s auth enable"`, output.ProgramName())
+func disabledNote(call *cli.Call) string {
+	return "authentication is disabled, so users have no effect until: " + line(call, "auth enable")
 }
 
 func authEnableVerb() cli.Verb {

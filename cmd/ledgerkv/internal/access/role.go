@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
-	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/output"
 	"github.com/ledgerkv/ledgerkv/internal/base/text"
 	"github.com/ledgerkv/ledgerkv/kv/access"
 )
@@ -205,8 +204,8 @@ with "user withdraw".`,
 						}
 						for _, u := range state.Users() {
 							if slices.Contains(u.Roles, name) {
-								return nil, fmt.Errorf("%s has the role; revoke it first: %s user withdraw %s %s",
-									u.Name, output.ProgramName(), output.ShellQuoted(u.Name), output.ShellQuoted(name))
+								return nil, fmt.Errorf("%s has the role; revoke it first: %s",
+									u.Name, line(call, "user withdraw", u.Name, name))
 							}
 						}
 						changes = append(changes, access.RemoveRole(name))

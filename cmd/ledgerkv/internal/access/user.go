@@ -125,10 +125,10 @@ func addUsers(ctx context.Context, c *client.Client, cmd *Command, users []acces
 		var changes []access.Change
 		for _, u := range users {
 			if state.User(u.Name) != nil {
-				return nil, fmt.Errorf("%s is a user already; to add roles, run: %s user grant %[1]s ROLE",
-					u.Name, output.ProgramName())
+				return nil, fmt.Errorf("%s is a user already; to add roles, run: %s",
+					u.Name, line(call, "user grant", u.Name, "ROLE"))
 			}
-			if err := checkRoles(state, u.Roles); err != nil {
+			if err := checkRoles(call, state, u.Roles); err != nil {
 				return nil, err
 			}
 			changes = append(changes, access.SetUser(u))
@@ -139,8 +139,8 @@ func addUsers(ctx context.Context, c *client.Client, cmd *Command, users []acces
 		}
 		if admin = firstAdmin(users, cmd.conn.Identity.Name()); admin == "" {
 			return nil, fmt.Errorf("adding the first user enables authentication, "+
-				"so one of the first users must be an administrator: %s user add %s=admin",
-				output.ProgramName(), output.ShellQuoted(users[0].Name))
+				"so one of the first users must be an administrator: %s",
+				line(call, "user add", users[0].Name+"=admin"))
 		}
 		nodes = cmd.nodesOf(ctx, c)
 		if admin != cmd.conn.Identity.Name() || token.text != "" {
@@ -166,7 +166,7 @@ func addUsers(ctx context.Context, c *client.Client, cmd *Command, users []acces
 		return err
 	}
 	if disabled {
-		fmt.Fprintln(call.Err, "warning:", disabledNote())
+		fmt.Fprintln(call.Err, "warning:", disabledNote(call))
 	}
 	added := AddedJSON{Users: userNames(users), First: admin != "", Token: token.describe()}
 	where := ""
@@ -275,13 +275,13 @@ func userGrantVerb() cli.Verb {
 	return userRolesVerb("user grant", "grant roles to a user",
 		`Adds roles to the user NAME. The roles also apply to the user's open connections.`, "grant alice orders",
 		"the user or a role does not exist",
-		func(roles []string, state *access.State, args []string) ([]string, error) {
+		func(call *cli.Call, roles []string, state *access.State, args []string) ([]string, error) {
 			for _, role := range args {
 				if !slices.Contains(roles, role) {
 					roles = append(roles, role)
 				}
 			}
-			return roles, checkRoles(state, args)
+			return roles, checkRoles(call, state, args)
 		})
 }
 
@@ -290,7 +290,7 @@ func userWithdrawVerb() cli.Verb {
 		`Removes roles from the user NAME. With authentication enabled, the nodes end any watches and log
 reads that the user's remaining roles do not allow.`, "withdraw alice orders",
 		"the user does not exist, or lacks one of the roles",
-		func(roles []string, _ *access.State, args []string) ([]string, error) {
+		func(_ *cli.Call, roles []string, _ *access.State, args []string) ([]string, error) {
 			for _, role := range args {
 				if !slices.Contains(roles, role) {
 					return nil, notFoundError("the user does not have the role %q", role)
@@ -303,7 +303,7 @@ reads that the user's remaining roles do not allow.`, "withdraw alice orders",
 // userRolesVerb is a verb that changes the roles of a user.
 func userRolesVerb(
 	name, short, long, example, notFound string,
-	roles func(before []string, state *access.State, args []string) ([]string, error),
+	roles func(call *cli.Call, before []string, state *access.State, args []string) ([]string, error),
 ) cli.Verb {
 	return cli.Verb{
 		Name: name, Args: "NAME ROLE...", Min: 2, Max: -1, Short: short, Long: long,
@@ -318,7 +318,7 @@ func userRolesVerb(
 					if err != nil {
 						return nil, err
 					}
-					next, err := roles(slices.Clone(u.Roles), state, call.Args[1:])
+					next, err := roles(call, slices.Clone(u.Roles), state, call.Args[1:])
 					return []access.Change{access.SetUser(access.User{Name: u.Name, Roles: next})}, err
 				})
 			}

@@ -31,7 +31,11 @@ func backupListVerb() cli.Verb {
 for each store. Log entries between two ranges may be missing from the archive. The ranges
 are listed by timeline: each "backup restore" or "recover" starts a new timeline. Groups are sorted
 by name, and those of one name from oldest to newest. The command needs neither a cluster nor a
-decryption key.`,
+decryption key.
+
+A group that was created at run time has an ID, which "group restore --from NAME@ID" takes. For each
+one that was replaced, or whose name was used again, the list ends with the line that returns to it.
+Add the flags with which you connect to the cluster.`,
 		Examples: [][2]string{{"@ backup list s3://backups/orders", "list an archive in S3"}},
 		Exits:    map[int]string{cli.ExitNotFound: exitNoBackup},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
@@ -49,10 +53,14 @@ decryption key.`,
 					return explainArchive(call.Args[0], err)
 				}
 				sortGroups(catalog)
+				earlier := earlierGroups(call, catalog)
 				if out == output.JSON {
-					return output.WriteJSON(call.Out, catalog)
+					return output.WriteJSON(call.Out, listJSON{catalog, earlier})
 				}
-				return printCatalog(call.Out, catalog)
+				if err := printCatalog(call.Out, catalog); err != nil {
+					return err
+				}
+				return printEarlierGroups(call.Out, earlier)
 			}
 		},
 	}
@@ -106,8 +114,12 @@ func printCatalog(w io.Writer, catalog *archive.Catalog) error {
 		if s.Unconfirmed {
 			fmt.Fprint(t, ", "+UnconfirmedNote)
 		}
-		fmt.Fprint(t, "\nGROUP\tKIND\tFROM\tUNTIL\tREVISIONS\tENTRIES\tSIZE\n")
+		fmt.Fprint(t, "\nGROUP\tKIND\tFROM\tUNTIL\tREVISIONS\tENTRIES\tSIZE\tID\n")
 		for _, g := range s.Groups {
+			id := "-"
+			if g.Placement != nil {
+				id = nameWithID(g)
+			}
 			if !g.Dropped.IsZero() {
 				g.Name += " (dropped)"
 			}
@@ -122,8 +134,8 @@ func printCatalog(w io.Writer, catalog *archive.Catalog) error {
 				if r.FirstIndex <= r.LastIndex {
 					entries = fmt.Sprintf("%d-%d", r.FirstIndex, r.LastIndex)
 				}
-				fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\t%s\n",
-					g.Name, g.Kind, from, describeInstant(r.Until, false), revisions, entries, output.DescribeBytes(r.Bytes))
+				fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n",
+					g.Name, g.Kind, from, describeInstant(r.Until, false), revisions, entries, output.DescribeBytes(r.Bytes), id)
 			}
 		}
 	}

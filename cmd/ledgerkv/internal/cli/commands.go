@@ -83,6 +83,9 @@ func (p *Program) command(v *Verb, s *Streams) *cobra.Command {
 		}
 		err := run(cmd.Context(), call)
 		*s = call.Streams // see Until
+		if err != nil && p.Advise != nil {
+			return advisedError{err, p.Advise(call, err.Error())}
+		}
 		return err
 	}
 	if !strings.Contains(v.Args, "FILE") && !strings.Contains(v.Args, "DIR") {

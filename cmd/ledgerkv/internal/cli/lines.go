@@ -29,12 +29,25 @@ func (c *Call) Given(flagNames ...string) (words []string) {
 	return words
 }
 
-// VerbFlags returns the flags of one of the program's verbs, or nil if there is no such verb.
-func (c *Call) VerbFlags(name string) *flag.FlagSet {
+// FindVerb returns one of the program's verbs with its flags, or nil if there is no such verb.
+func (c *Call) FindVerb(name string) (*Verb, *flag.FlagSet) {
 	if c.program == nil || c.program.verb(name) == nil {
-		return nil
+		return nil, nil
 	}
+	v := c.program.verb(name)
 	flags := flag.NewFlagSet(name, flag.ContinueOnError)
-	c.program.verb(name).Define(flags)
-	return flags
+	v.Define(flags)
+	return v, flags
 }
+
+// advisedError is an error whose text Program.Advise has rewritten.
+type advisedError struct {
+	error
+	text string
+}
+
+// Error implements error.
+func (e advisedError) Error() string { return e.text }
+
+// Unwrap returns the original error.
+func (e advisedError) Unwrap() error { return e.error }

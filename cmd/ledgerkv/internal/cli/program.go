@@ -100,6 +100,8 @@ type Program struct {
 	Exit func(status int)
 	// Check, if not nil, validates a call before it is run.
 	Check func(v *Verb, flags *flag.FlagSet, call *Call) error
+	// Advise, if not nil, completes the command lines in the text of a call's error.
+	Advise func(call *Call, text string) string
 }
 
 // Run executes a command line, without the program's name, and returns the exit status. Errors are

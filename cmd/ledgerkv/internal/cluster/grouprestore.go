@@ -10,6 +10,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
+	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/connect"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/output"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/units"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
@@ -26,7 +27,8 @@ archive covers.
 
 With --replace, the group NAME serves until the restored one is loaded and takes its place, with its
 nodes, its settings and the rights of roles. If anything fails, the group keeps all its writes. The
-replaced state stays in the archive, and the command prints the line that returns to it.
+replaced state stays in the archive, and the command prints the line that returns to it, before and
+after the swap. "backup list" shows that line too.
 
 A copy under another name starts with its workers, consumers and periodic jobs paused, unless you
 pass --resume.
@@ -63,7 +65,7 @@ answers.` + needsAdmin,
 				}
 				r.Name = call.Args[0]
 				r.Time = at.Time
-				return restoreGroup(ctx, call, c, r, connectionFlags(call, flags), out)
+				return restoreGroup(ctx, call, c, r, out)
 			}
 			command := groupCommand(flags, run)
 			return func(ctx context.Context, call *cli.Call) error {
@@ -75,8 +77,7 @@ answers.` + needsAdmin,
 }
 
 func restoreGroup(
-	ctx context.Context, call *cli.Call, c *client.Client, r client.GroupRestore, connection []string,
-	out output.Format,
+	ctx context.Context, call *cli.Call, c *client.Client, r client.GroupRestore, out output.Format,
 ) error {
 	progress := output.NewProgressLine(call.Err, "")
 	ctx = fault.WithProgress(ctx, func(p *fault.Progress) {
@@ -90,14 +91,21 @@ func restoreGroup(
 	if err != nil {
 		return err
 	}
+	if present != "" { // The cluster may go on with the swap after this process was killed.
+		_, err := fmt.Fprintf(call.Err, "replacing %s; if this command is interrupted after the swap, return to it with:\n"+
+			"  %s\n", output.OrDash(present), connect.GoBackLine(call, r.Name, present))
+		if err != nil {
+			return err
+		}
+	}
 	restored, err := c.RestoreGroup(ctx, r)
 	progress.Clear()
 	switch {
 	case errors.Is(err, client.ErrUncertain) && present != "":
 		return fmt.Errorf("%w; to be sure, repeat the command%s. If %s was replaced, this returns to it: %s",
-			err, withSameTime(r), present, goBackCommand(r.Name, present, connection))
+			err, withSameTime(r), present, connect.GoBackLine(call, r.Name, present))
 	case errors.Is(err, client.ErrUncertain):
-		return fmt.Errorf("%w; the restore may still complete; \"group list\" shows whether the group exists", err)
+		return fmt.Errorf("%w; the restore may still complete; \"ledgerkv group list\" shows whether it has", err)
 	case errors.Is(err, client.ErrGroupExists) && !r.Replace:
 		return fmt.Errorf("%w; pass --replace, or restore under another name with --from", err)
 	case err != nil:
@@ -105,10 +113,11 @@ func restoreGroup(
 	}
 	result := restoreResult{GroupInfo: restored, DryRun: r.DryRun, Time: r.Time}
 	if restored.Restored.Replaced != "" && !r.DryRun {
-		result.GoBack = goBackCommand(r.Name, restored.Restored.Replaced, connection)
+		result.GoBack = connect.GoBackLine(call, r.Name, restored.Restored.Replaced)
 	}
 	source, _, _ := strings.Cut(restored.Restored.From, "@")
 	result.Paused = source != "" && source != r.Name && !r.Resume && !restored.Log
+	result.resume = connect.Line(call, "stream resume", "--all", "--group", r.Name)
 	if out == output.JSON {
 		return output.WriteJSON(call.Out, result)
 	}

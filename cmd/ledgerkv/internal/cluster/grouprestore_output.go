@@ -1,13 +1,11 @@
 package cluster
 
 import (
-	"flag"
 	"fmt"
 	"strings"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/client"
-	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/output"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/units"
 )
@@ -24,6 +22,8 @@ type restoreResult struct {
 	Paused bool `json:"paused,omitempty"`
 	// GoBack is the command that returns to the replaced state.
 	GoBack string `json:"go_back,omitempty"`
+	// resume is the command that ends the pause.
+	resume string
 }
 
 // shownTime is a layout that --time takes.
@@ -48,7 +48,7 @@ func (r restoreResult) text() string {
 		fmt.Fprintf(&b, "  replacing %s\n", output.OrDash(state.Replaced))
 	}
 	if r.Paused {
-		fmt.Fprintf(&b, "  jobs      paused until \"stream resume --all --group %s\"\n", output.OrDash(r.Name))
+		fmt.Fprintf(&b, "  jobs      paused until: %s\n", r.resume)
 	}
 	switch {
 	case r.DryRun:
@@ -57,22 +57,4 @@ func (r restoreResult) text() string {
 		fmt.Fprintf(&b, "The replaced state stays in the archive. To return to it, run:\n  %s\n", r.GoBack)
 	}
 	return b.String()
-}
-
-// connectionFlags returns the flags with which another command reaches the same cluster. It leaves out --token,
-// because the output may be kept in a log.
-func connectionFlags(call *cli.Call, flags *flag.FlagSet) (words []string) {
-	for _, name := range []string{"endpoints", "cluster", "tls-ca", "tls-cert", "tls-key", "token-file"} {
-		if call.AnyGiven(name) {
-			words = append(words, "--"+name, output.ShellQuoted(flags.Lookup(name).Value.String()))
-		}
-	}
-	return words
-}
-
-// goBackCommand returns the command that puts an archived group, given as NAME@ID, in the place of a name's group.
-func goBackCommand(name, replaced string, connection []string) string {
-	from := output.ShellQuoted(output.OrDash(replaced))
-	words := []string{"ledgerkv group restore", output.ShellQuoted(name), "--from", from, "--replace"}
-	return strings.Join(append(words, connection...), " ")
 }

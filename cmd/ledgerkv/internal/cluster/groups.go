@@ -216,7 +216,7 @@ store that holds the users cannot be dropped.` + needsAdmin,
 					return fmt.Errorf("%s can't be dropped, because it is the cluster's first group", output.OrDash(name))
 				default:
 					return fmt.Errorf("the nodes' settings declare %s, and dropping it deletes all its data: "+
-						"pass --force to confirm that", output.OrDash(name))
+						"pass --force to confirm that, unless it holds the users or the nodes require it", output.OrDash(name))
 				}
 				if err := c.DropGroup(ctx, name); err != nil {
 					return err

@@ -118,8 +118,8 @@ func addNode(id, address string, voter, promote bool) goal {
 				return nil, err
 			}
 			if member && x.Peer != address {
-				return nil, fmt.Errorf("%s is a member already, at %s; to move it, run: ledgerkv member address %s=%s",
-					id, x.Peer, id, address)
+				return nil, fmt.Errorf("%s is a member already, at %s; to move it, run: ledgerkv member address %s",
+					id, x.Peer, output.ShellQuoted(id+"="+address))
 			}
 			if member && (x.Voter || (!voter && x.Promote == promote)) {
 				return nil, nil

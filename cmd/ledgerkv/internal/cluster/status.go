@@ -73,6 +73,10 @@ Problems change the exit status only with --check.`,
 					}
 					printed = withoutUnusedDefaults(&conn, printed)
 					problems := problemsOf(printed, conn.Group)
+					for i, p := range problems {
+						problems[i].Cause = connect.Complete(call, p.Cause)
+						problems[i].Next = connect.Complete(call, p.Next)
+					}
 					if out == output.JSON {
 						err = output.WriteJSON(call.Out, map[string]any{"nodes": printed, "problems": problems})
 					} else {

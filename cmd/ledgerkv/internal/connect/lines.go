@@ -2,6 +2,7 @@ package connect
 
 import (
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -29,6 +30,72 @@ func Line(call *cli.Call, verb string, words ...string) string {
 	return call.Invocation() + " " + verb + quoted(words)
 }
 
+// GoBackLine returns the line that puts an archived group, given as NAME@ID, in the place of a name's group.
+func GoBackLine(call *cli.Call, name, earlier string) string {
+	return Line(call, "group restore", "--from", earlier, "--replace", "--", name)
+}
+
+// advice matches a command in a message, up to the punctuation that ends it. A colon or a period within a word is part
+// of an address or a name.
+var advice = regexp.MustCompile(`(?:^|[\s"'(])ledgerkv((?: (?:[^\s"'(),;:.]|[:.][^\s"'(),;])+)+)`)
+
+// Complete makes the commands that a message advises reach the cluster of call. The library and the nodes, which write
+// most messages, don't know how their reader has connected.
+func Complete(call *cli.Call, message string) string {
+	var b strings.Builder
+	for {
+		at := advice.FindStringSubmatchIndex(message)
+		if at == nil {
+			return b.String() + message
+		}
+		rest, _, _ := strings.Cut(message[at[2]:], "\n")
+		words := strings.Fields(message[at[2]:at[3]])
+		verb, n := commandIn(call, words)
+		end := at[2] + len(strings.Join(words[:n], " ")) + min(n, 1)
+		command := message[:end]
+		if own, _ := call.FindVerb(call.Verb); own != nil && own.Args == "ARCHIVE" && slices.Contains(words[:n], own.Args) {
+			archive := append(call.Args[:1:1], call.Given("recipient")...)
+			command = message[:at[2]] + strings.Replace(message[at[2]:end], " "+own.Args, quoted(archive), 1)
+		}
+		b.WriteString(command)
+		if flags := quoted(connection(call, verb)); !strings.Contains(rest, flags) { // Line has added them otherwise.
+			b.WriteString(flags)
+		}
+		message = message[end:]
+	}
+}
+
+// commandIn returns the verb with which words begin, and how many of them are the command. n is 0 if they are prose.
+func commandIn(call *cli.Call, words []string) (verb string, n int) {
+	for n = min(2, len(words)); n > 0; n-- {
+		verb = strings.Join(words[:n], " ")
+		v, flags := call.FindVerb(verb)
+		if v == nil {
+			continue
+		}
+		if v.Max == 0 && (len(words) == n || !strings.HasPrefix(words[n], "-")) {
+			return verb, n // as in "ledgerkv status shows why"
+		}
+		args := 0
+		for i := n; i < len(words); i++ {
+			name, isFlag := strings.CutPrefix(words[i], "--")
+			switch f := flags.Lookup(name); {
+			case !isFlag || f == nil:
+				args++
+			case f.DefValue != "false" && i == len(words)-1:
+				return verb, i // Its value is quoted.
+			case f.DefValue != "false":
+				i++ // its value
+			}
+		}
+		if args > max(v.Min, min(v.Max, 1)) {
+			return "", 0
+		}
+		return verb, len(words)
+	}
+	return "", 0
+}
+
 // quoted returns words for a shell, each after a space.
 func quoted(words []string) string {
 	var b strings.Builder
@@ -53,7 +120,7 @@ var connectionFlags = []struct{ name, variable string }{
 // because the line may be pasted into another shell, whose variables select another cluster.
 func connection(call *cli.Call, verb string) (words []string) {
 	connects := func(verb string) bool {
-		flags := call.VerbFlags(verb)
+		_, flags := call.FindVerb(verb)
 		return flags != nil && flags.Lookup("endpoints") != nil
 	}
 	if !connects(call.Verb) || !connects(verb) {

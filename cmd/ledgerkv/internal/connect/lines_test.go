@@ -19,8 +19,8 @@ import (
 
 // withCall runs f as the verb "group list" of a program that also has "group drop" and the offline verb "recover".
 func withCall(t *testing.T, f func(*cli.Call), args ...string) {
-	verb := func(name string, connects bool) cli.Verb {
-		return cli.Verb{Name: name, Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
+	verb := func(name string, args int, connects bool) cli.Verb {
+		return cli.Verb{Name: name, Min: args, Max: args, Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
 			flags.Bool("salvage", false, "")
 			if connects {
 				new(Flags).Define(flags, "kv")
@@ -32,7 +32,8 @@ func withCall(t *testing.T, f func(*cli.Call), args ...string) {
 		}}
 	}
 	p := cli.Program{
-		Name: "ledgerkv", Verbs: []cli.Verb{verb("group list", true), verb("group drop", true), verb("recover", false)},
+		Name:  "ledgerkv",
+		Verbs: []cli.Verb{verb("group list", 0, true), verb("group drop", 1, true), verb("recover", 1, false)},
 	}
 	streams := cli.Streams{Out: io.Discard, Err: io.Discard}
 	require.Zero(t, p.Run(t.Context(), append([]string{"group", "list"}, args...), streams))
@@ -63,4 +64,24 @@ func TestAPastedLineReachesTheSameClusterAndShowsNoSecret(t *testing.T) {
 			pasted(t, Line(call, "group drop", "--", "-x")))
 		require.Equal(t, "ledgerkv recover dir", Line(call, "recover", "dir"))
 	}, "--cluster", "a b", "--token", "hidden", "--group", "g;h", "--salvage")
+}
+
+func TestAdviceGetsTheConnectionFlagsWhereItsCommandEnds(t *testing.T) {
+	withCall(t, func(call *cli.Call) {
+		for _, want := range []string{ // % marks the flags.
+			"run: ledgerkv group drop a.b=[::1]:7%",
+			`run "ledgerkv group drop --salvage a%" once, or ledgerkv group drop b --timeout 1s%: see the manual.`,
+			"wait; ledgerkv group list% shows where they are\nrun ledgerkv group drop a%.",
+			"(ledgerkv group drop%), and ledgerkv group list%",
+			"ledgerkv group drop a is no line, but ledgerkv group list% is",
+			"run ledgerkv recover dir, or upgrade the ledgerkv command",
+			"ledgerkv group drop a% --group 'b c'",
+			"/var/ledgerkv group list",
+		} {
+			given := strings.ReplaceAll(want, "%", "")
+			require.Equal(t, strings.ReplaceAll(want, "%", " --endpoints a:1,b:2"), Complete(call, given))
+		}
+		line := Line(call, "group drop", "--", "a")
+		require.Equal(t, line, Complete(call, line))
+	}, "--endpoints", "a:1,b:2", "--group", "other")
 }

@@ -75,7 +75,7 @@ Consumers of one stream that get the same idempotency keys are reported on stand
 			if err := printConsumers(call.Out, all); err != nil {
 				return err
 			}
-			return printStorePause(ctx, call.Out, c)
+			return printStorePause(ctx, call, c)
 		}),
 	}
 }

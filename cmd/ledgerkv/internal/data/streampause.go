@@ -8,6 +8,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
+	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/connect"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/output"
 	"github.com/ledgerkv/ledgerkv/internal/api/consumerkeys"
 	"github.com/ledgerkv/ledgerkv/kv/stream"
@@ -86,7 +87,7 @@ func resumeWorkers(ctx context.Context, call *cli.Call, c *client.Client, out ou
 		return err
 	}
 	if storePaused {
-		return printPaused(call.Out, out, true, "resumed, but "+describeStorePause(c))
+		return printPaused(call.Out, out, true, "resumed, but "+describeStorePause(call, c))
 	}
 	return printPaused(call.Out, out, false, "resumed")
 }
@@ -100,14 +101,15 @@ func printPaused(w io.Writer, out output.Format, paused bool, line string) error
 }
 
 // printStorePause ends a listing with a line that says so if the store is paused.
-func printStorePause(ctx context.Context, w io.Writer, c *client.Client) error {
+func printStorePause(ctx context.Context, call *cli.Call, c *client.Client) error {
 	paused, _, err := consumerkeys.StorePaused(ctx, c)
 	if paused {
-		_, err = fmt.Fprintln(w, describeStorePause(c))
+		_, err = fmt.Fprintln(call.Out, describeStorePause(call, c))
 	}
 	return err
 }
 
-func describeStorePause(c *client.Client) string {
-	return "the store was restored or copied, and is paused until: ledgerkv stream resume --all --group " + c.Group()
+func describeStorePause(call *cli.Call, c *client.Client) string {
+	return "the store was restored or copied, and is paused until: " +
+		connect.Line(call, "stream resume", "--all", "--group", c.Group())
 }

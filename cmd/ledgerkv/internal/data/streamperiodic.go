@@ -51,7 +51,7 @@ replica is appending the job.` + connect.WorkHelp,
 			if err := printPeriodic(call.Out, all); err != nil {
 				return err
 			}
-			return printStorePause(ctx, call.Out, c)
+			return printStorePause(ctx, call, c)
 		}),
 	}
 }

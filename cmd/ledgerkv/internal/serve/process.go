@@ -155,7 +155,7 @@ func joinCommand(c *config.Config) string {
 			address = net.JoinHostPort("HOST", port)
 		}
 	}
-	return fmt.Sprintf("%s member add %s=%s", output.ProgramName(), c.ID, address)
+	return fmt.Sprintf("%s member add %s", output.ProgramName(), output.ShellQuoted(c.ID+"="+address))
 }
 
 func isMember(h *kv.Host) bool {
