@@ -34,6 +34,8 @@ func (h *Host) describeReplica(id node.GroupID) (r witness.Replica) {
 		}
 	}
 	r.Memory = h.memory.roomInsteadOf(held)
+	r.NoArchive = h.opts.Archive.Storage == nil
+	r.NoKey = h.opts.Archive.Decrypt == nil
 	return r
 }
 

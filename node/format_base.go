@@ -56,7 +56,7 @@ func (s *formatState) askLeader() {
 	n, leader := s.r.node, s.r.roles.load().Leader
 	protocol := n.announcedProtocol(leader)
 	now := n.opts.Clock.Monotonic()
-	if protocol == 0 || protocol >= highestProtocol || now < s.notBefore {
+	if protocol == 0 || protocol >= baseFormatProtocol || now < s.notBefore {
 		return
 	}
 	if s.asked != nil {

@@ -33,7 +33,11 @@ const ProtocolVersion = transport.ProtocolVersion
 
 const (
 	// highestProtocol is the newest version of the peer protocol that this program speaks.
-	highestProtocol = 13
+	highestProtocol = 14
+	// uploadProtocol is the first one whose nodes read catalog format 5.
+	uploadProtocol = 14
+	// baseFormatProtocol is the first one whose leaders write the base format without being asked.
+	baseFormatProtocol = 13
 	// replaceProtocol is the first one whose nodes read catalog format 4.
 	replaceProtocol = 13
 	// taggedBeatProtocol is the first one whose nodes read kindTaggedBeat.

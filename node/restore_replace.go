@@ -38,7 +38,7 @@ func (l *groupLoader) checkReplace(s *catalog.State, present *catalog.Group) err
 	// The new group would wait for the end of the present one, which a majority has to confirm.
 	if !isMajority(present.Members, l.isUp) {
 		return fmt.Errorf(`most of the present group's voters %q are unreachable; start them, or first run `+
-			`"ledgerkv group recover"`, present.Members.Voters())
+			`"ledgerkv group recover %s"`, present.Members.Voters(), present.Name)
 	}
 	return l.node.catalog.checkProtocols(s, replaceProtocol)
 }
@@ -54,6 +54,9 @@ type replacement struct {
 	request    uint64
 	// id is that of the hidden group, once Stage has succeeded.
 	id GroupID
+	// first and upload are what Prepare has made of begin and the further commands.
+	first  BeginFunc
+	upload uint64
 }
 
 // Replace begins to replace the group with an ID. Each attempt of Swap calls begin. The caller must call End.
@@ -73,20 +76,7 @@ func (r *replacement) Stage(ctx context.Context, g NewGroup, source catalog.Sour
 		return 0, err
 	}
 	err := c.writeGroups(ctx, func(s *catalog.State) (catalog.Command, error) {
-		present := s.Created(r.present)
-		if r.staged(s) == nil { // Otherwise an earlier attempt has succeeded, and this one does nothing.
-			if err := l.checkReplace(s, present); err != nil {
-				return catalog.Command{}, err
-			}
-		}
-		// An operator may have chosen the nodes. On the same ones, no failure stops the new group but spares the old.
-		voters := s.HostingVoters(present)
-		g.Nodes = voters[:min(len(voters), g.Replicas)]
-		command, err := c.createCommand(s, g, r.request)
-		if err != nil {
-			return catalog.Command{}, err
-		}
-		return catalog.Command{Restore: &catalog.Restore{Create: *command.Create, Source: source}}, nil
+		return l.restoreCommand(s, g, source, r.request)
 	})
 	if err != nil {
 		return 0, err
@@ -119,6 +109,17 @@ func (r *replacement) IsReady(s *catalog.State) bool {
 
 var errNotReady = errors.New("the group is not ready")
 
+// Prepare sets the commands that follow those of begin. Each call of Swap needs one of Prepare before it.
+func (r *replacement) Prepare(ctx context.Context, further [][]byte) error {
+	first, parts, err := r.loader.planCommands(r.begin, further)
+	if err != nil {
+		return err
+	}
+	r.first = first
+	r.upload, err = r.loader.upload(ctx, parts)
+	return err
+}
+
 // Swap gives the hidden group the name, if it is still ready. The catalog then shows whether it has started.
 func (r *replacement) Swap(ctx context.Context) error {
 	l := r.loader
@@ -128,12 +129,12 @@ func (r *replacement) Swap(ctx context.Context) error {
 		}
 		g := s.Created(r.id)
 		source := *g.Source
-		if err := l.chooseFirst(&source, datadir.Group(g.Definition), r.trustClock, r.begin); err != nil {
+		if err := l.chooseFirst(&source, datadir.Group(g.Definition), r.trustClock, r.first); err != nil {
 			return catalog.Command{}, err
 		}
 		return catalog.Command{Swap: &catalog.Swap{
 			Group: r.id, Term: source.Term, Now: source.Now, Format: source.Format, Command: source.Command,
-			Before: source.Before,
+			Before: source.Before, Upload: r.upload,
 		}}, nil
 	})
 	if errors.Is(err, errNotReady) {

@@ -1,7 +1,6 @@
 package node
 
 import (
-	"cmp"
 	"context"
 	"slices"
 
@@ -81,11 +80,4 @@ func (w *witnessState) otherMembers() (others []witness.Member) {
 		}
 	}
 	return others
-}
-
-// CheckCreate returns why a group could not be placed now, or nil. It changes nothing.
-func (l *groupLoader) CheckCreate(g NewGroup) error {
-	c := l.node.catalog
-	_, _, err := c.state().Place(g.Nodes, cmp.Or(g.Replicas, len(g.Nodes)), c.proposer())
-	return err
 }

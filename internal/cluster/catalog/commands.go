@@ -30,6 +30,8 @@ type Command struct {
 	Abandon raft.GroupID
 	// Swap, and a Restore that replaces a group, need catalog format 4.
 	Swap *Swap
+	// Part, and a Restore or a Swap that takes an upload, need catalog format 5.
+	Part *Part
 }
 
 // Founding is the record with which a catalog begins. It is immutable.
@@ -111,9 +113,10 @@ type Report struct {
 // ErrExists means that a group's name is taken.
 var ErrExists = errors.New("a group with this name exists")
 
-// apply carries out a command. After an error the state is unchanged. now is the time of the command's
-// entry in Unix milliseconds.
+// apply carries out a command. After an error no node or group has changed. now is the time of the
+// command's entry in Unix milliseconds.
 func (s *State) apply(c *Command, now uint64) error {
+	s.expireUploads(now)
 	switch {
 	case c.Found != nil:
 		s.found(c.Found)
@@ -144,7 +147,9 @@ func (s *State) apply(c *Command, now uint64) error {
 	case c.Abandon != 0:
 		s.abandon(c.Abandon)
 	case c.Swap != nil:
-		s.swap(c.Swap)
+		return s.swap(c.Swap)
+	case c.Part != nil:
+		return s.addPart(c.Part, now)
 	case c.Auth != nil && s.LacksAuth(c.Auth):
 		s.Group(c.Auth.Definition).Auth = c.Auth.Auth
 	case s.Node(c.Listed) != nil:

@@ -14,10 +14,13 @@ const (
 	extendedFormat = 2
 	restoreFormat  = 3
 	replaceFormat  = 4
+	uploadFormat   = 5
 )
 
 func (x *Command) format() uint8 {
 	switch {
+	case x.Part != nil, x.Swap != nil && x.Swap.Upload != 0, x.Restore != nil && x.Restore.Upload != 0:
+		return uploadFormat
 	case x.Swap != nil, x.Restore != nil && x.Restore.Source.needsReplaceFormat():
 		return replaceFormat
 	case x.Restore != nil, x.Reply != nil, x.Abandon != 0:
@@ -35,6 +38,9 @@ func (x *Command) format() uint8 {
 func (s *Source) needsReplaceFormat() bool { return s.Replaces != 0 || len(s.Before) > 0 }
 
 func (s *State) format() uint8 {
+	if s.Uploaded {
+		return uploadFormat
+	}
 	if s.Replaced {
 		return replaceFormat
 	}
@@ -68,7 +74,7 @@ func encode(format uint8, code func(*codec.Coder)) []byte {
 }
 
 func decode(b []byte, code func(*codec.Coder)) error {
-	if len(b) == 0 || b[0] < basicFormat || b[0] > replaceFormat {
+	if len(b) == 0 || b[0] < basicFormat || b[0] > uploadFormat {
 		return codec.ErrMalformed
 	}
 	return codec.Decode(b[1:], inFormat(b[0], code))
@@ -115,12 +121,34 @@ func (x *Command) Code(c *codec.Coder) {
 	if c.Format >= replaceFormat {
 		codec.Optional(c, &x.Swap)
 	}
+	if c.Format >= uploadFormat {
+		codec.Optional(c, &x.Part)
+	}
+}
+
+// Code codes the fields.
+func (p *Part) Code(c *codec.Coder) {
+	codec.Uint(c, &p.Upload)
+	codec.Uint(c, &p.Number)
+	codec.Uint(c, &p.Count)
+	codec.String(c, &p.Data)
+}
+
+// Code codes the fields.
+func (u *Upload) Code(c *codec.Coder) {
+	codec.Uint(c, &u.ID)
+	codec.Uint(c, &u.Count)
+	codec.List(c, &u.Parts, codec.String)
+	codec.Uint(c, &u.Time)
 }
 
 // Code codes the fields.
 func (r *Restore) Code(c *codec.Coder) {
 	r.Create.Code(c)
 	r.Source.Code(c)
+	if c.Format >= uploadFormat {
+		codec.Uint(c, &r.Upload)
+	}
 }
 
 // Code codes the fields.
@@ -146,6 +174,9 @@ func (s *Source) Code(c *codec.Coder) {
 		codec.String(c, &s.Caller)
 		codec.List(c, &s.Before, codec.String)
 	}
+	if c.Format >= uploadFormat {
+		codec.List(c, &s.Packed, codec.String)
+	}
 }
 
 // Code codes the fields.
@@ -156,6 +187,9 @@ func (x *Swap) Code(c *codec.Coder) {
 	codec.Uint(c, &x.Format)
 	codec.String(c, &x.Command)
 	codec.List(c, &x.Before, codec.String)
+	if c.Format >= uploadFormat {
+		codec.Uint(c, &x.Upload)
+	}
 }
 
 // Code codes the fields.
@@ -297,6 +331,10 @@ func (s *State) Code(c *codec.Coder) {
 	}
 	if c.Format >= replaceFormat {
 		codec.Flags(c, &s.Replaced)
+	}
+	if c.Format >= uploadFormat {
+		codec.Flags(c, &s.Uploaded)
+		codec.Records(c, &s.Uploads)
 	}
 }
 

@@ -20,6 +20,8 @@ type Swap struct {
 	Format  uint32
 	Command string
 	Before  []string
+	// Upload, if not 0, becomes Source.Packed.
+	Upload uint64
 }
 
 // Replaces returns the ID of the group whose name this one takes, or 0.
@@ -121,13 +123,18 @@ func (s *State) isOrphaned(g *Group) bool {
 	return present == nil || present.Dropped || s.role(g.Source.Caller) == Removed
 }
 
-func (s *State) swap(x *Swap) {
+func (s *State) swap(x *Swap) error {
 	g := s.Created(x.Group)
 	// An earlier command of the same entry may have dropped the present group.
 	if !g.Hidden() || g.Dropped || s.isOrphaned(g) || !s.MayStart(g) {
-		return
+		return nil
+	}
+	packed, err := s.takeUpload(x.Upload)
+	if err != nil {
+		return err
 	}
 	source := *g.Source
+	source.Packed = packed
 	source.Term = x.Term
 	source.Now = x.Now
 	source.Format = x.Format
@@ -136,4 +143,5 @@ func (s *State) swap(x *Swap) {
 	g.Source = &source
 	g.start()
 	s.drop(s.Created(g.Replaces()))
+	return nil
 }

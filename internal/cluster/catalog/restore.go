@@ -20,6 +20,8 @@ const MaxReasonBytes = 512
 type Restore struct {
 	Create
 	Source Source
+	// Upload, if not 0, becomes Source.Packed.
+	Upload uint64
 }
 
 // Source says what the first replicas of a restored group load, and which entries they add. It is immutable.
@@ -57,6 +59,8 @@ type Source struct {
 	Caller   raft.NodeID
 	// Before are further commands of the machine, which precede Command. They need catalog format 4.
 	Before []string
+	// Packed are the parts of an upload, with the commands that follow Command. They need catalog format 5.
+	Packed []string
 }
 
 // Obstacle says why a node does not load a group.
@@ -145,7 +149,14 @@ func (s *State) restore(r *Restore, now uint64) error {
 	if r.Source.Resumes && s.IsTaken(r.Source.Group) { // The command is repeated, perhaps after a drop.
 		return nil
 	}
-	return s.create(&r.Create, &r.Source, now)
+	source := r.Source
+	if g := s.Named(r.Name); g == nil { // Otherwise the command is repeated, or the name is taken.
+		var err error
+		if source.Packed, err = s.takeUpload(r.Upload); err != nil {
+			return err
+		}
+	}
+	return s.create(&r.Create, &source, now)
 }
 
 // markRestored notes that every replica has had to read an entry in format 3.

@@ -53,6 +53,10 @@ type State struct {
 	// Replaced is set from the first Restore on that is to replace a group, or has several commands, as a paused copy
 	// has. The state then needs catalog format 4.
 	Replaced bool
+	// Uploaded is set from the first Part on. The state then needs catalog format 5.
+	Uploaded bool
+	// Uploads wait for the command that takes them, oldest first.
+	Uploads []Upload
 
 	// buried describes the last elements of Dropped. No format has room for it, so it is lost in a snapshot, and
 	// replicas may differ in it. Only Namesakes and SwappedAt may read it.
@@ -154,6 +158,7 @@ func (s *State) clone() *State {
 	clone := *s
 	clone.Nodes = slices.Clone(s.Nodes)
 	clone.Groups = slices.Clone(s.Groups)
+	clone.Uploads = slices.Clone(s.Uploads)
 	clone.Dropped = slices.Clip(s.Dropped)
 	clone.buried = slices.Clip(s.buried)
 	for i := range clone.Groups {

@@ -2,13 +2,12 @@ package restorer
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"strconv"
-	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/internal/base/spool"
 	"github.com/ledgerkv/ledgerkv/internal/offline/replay"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
@@ -64,24 +63,89 @@ func continues(other archive.GroupRanges, g archivedGroup, newName string) bool 
 	}
 }
 
-// withCounters makes a store set its counters, after its other first commands, to what ids has by then.
-func withCounters(begin node.BeginFunc, ids map[string]int64) node.BeginFunc {
-	return func(g node.HeldGroup, now, written time.Time) (node.FirstCommand, error) {
-		first, err := begin(g, now, written)
-		return then(first, counterCommands(ids)...), err
-	}
+// counterPlan has the counters with which a single restored store begins.
+type counterPlan struct {
+	// ids has the highest ID of each table. hold raises them, and is nil unless a group is replaced.
+	ids  map[string]int64
+	hold *counterHold
+	// restored has the counters in the restored state, and holds the leases of its holds. restored is nil unless that
+	// state was replayed.
+	restored map[string]int64
+	holds    []model.LeaseID
 }
 
-// raiseCounters raises the counters of a restored store that already serves.
-func (l *Loader) raiseCounters(ctx context.Context, name string, ids map[string]int64) error {
-	err := errors.New("this node can't reach it")
-	if db := l.Store(name); db != nil {
-		err = tablecatalog.RaiseCounters(ctx, db, ids)
-	}
+// planCounters finds the counters for a verified group that gets a name. present may be nil. It changes nothing.
+func (l *Loader) planCounters(
+	ctx context.Context, c *archive.Catalog, g archivedGroup, name string, present *presentGroup,
+) (*counterPlan, error) {
+	ids, err := laterIDs(ctx, c, g, name, present != nil)
 	if err != nil {
-		return unfinished("the store was restored, but NextID may repeat IDs in it", err)
+		return nil, explainArchive(err)
 	}
+	p := &counterPlan{ids: ids}
+	if present != nil {
+		p.hold = l.counterHold(present.Group, ids)
+	}
+	if present != nil && !present.stalled {
+		if err := p.hold.read(ctx, false); err != nil {
+			return nil, err
+		}
+	}
+	// Commands beyond one entry of the catalog shut out release 0.12, and most counters have usually not moved.
+	if !l.Node.Internal().Loader.FitEntry(p.commands()) {
+		if err := p.readRestored(ctx, g); err != nil && ctx.Err() == nil {
+			l.Log.Warn("the restored ID counters can't be read, so all are set", "group", name, "err", err)
+		}
+	}
+	return p, ctx.Err()
+}
+
+// readRestored replays a group for its counters. A scan would not do, because it yields only upper bounds.
+func (p *counterPlan) readRestored(ctx context.Context, g archivedGroup) error {
+	fault.ReportProgress(ctx, &fault.Progress{Step: "reading the ID counters"})
+	store, err := g.replay(ctx)
+	if err != nil {
+		return err
+	}
+	defer store.Close()
+	restored := map[string]int64{}
+	holds := map[model.LeaseID]bool{}
+	for table := range p.ids {
+		read, err := store.ReadTxn(ctx, model.Do(
+			model.Get(tablecatalog.CounterKey(table)), model.Get(tablecatalog.HoldKey(table))))
+		if err != nil {
+			return err
+		}
+		counter, hold := read.Results[0], read.Results[1]
+		if hold.Found && hold.Item.Lease == 0 {
+			continue // The table's command removes it.
+		}
+		if hold.Found {
+			holds[hold.Item.Lease] = true
+		}
+		restored[table] = tablecatalog.LastID(counter.Item.Value)
+	}
+	p.restored = restored
+	p.holds = slices.Sorted(maps.Keys(holds))
 	return nil
+}
+
+// commands returns those that set the counters to what ids has now, and remove the holds of a replaced store.
+func (p *counterPlan) commands() (commands [][]byte) {
+	for _, lease := range p.holds {
+		commands = append(commands, kvmachine.AppendRevoke(nil, lease))
+	}
+	unknown := map[string]int64{}
+	for _, table := range slices.Sorted(maps.Keys(p.ids)) {
+		switch restored, known := p.restored[table]; {
+		case !known:
+			unknown[table] = p.ids[table]
+		case restored < p.ids[table]:
+			id := strconv.AppendInt(nil, p.ids[table], 10)
+			commands = append(commands, kvmachine.AppendPut(nil, tablecatalog.CounterKey(table), id))
+		}
+	}
+	return append(commands, counterCommands(unknown)...)
 }
 
 // takeLaterIDs plans the counters of the stores that are restored to an earlier point.

@@ -7,14 +7,48 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
 	"github.com/ledgerkv/ledgerkv/node"
+	"github.com/ledgerkv/ledgerkv/raft"
 )
 
-// checkNodes makes the checks for a dry run that the catalog and the group's nodes make once a group is recorded.
-func (l *Loader) checkNodes(ctx context.Context, definition node.NewGroup, source catalog.Source) error {
-	groups := l.Node.Internal().Loader
-	if err := groups.CheckCreate(definition); err != nil {
-		return err
+// checkNodes foresees, for a dry run, what the group's nodes would answer once it is recorded.
+func (l *Loader) checkNodes(ctx context.Context, definition node.NewGroup, source catalog.Source, encrypted bool) error {
+	return cmp.Or(l.checkRoom(ctx, definition, source), l.checkReaders(ctx, definition, source, encrypted))
+}
+
+// checkReaders refuses a group of whose voters no majority could read the archive.
+func (l *Loader) checkReaders(
+	ctx context.Context, definition node.NewGroup, source catalog.Source, encrypted bool,
+) error {
+	var asked catalog.Group
+	asked.ID = source.Group // The answer about the archive is the same for any group.
+	for _, n := range l.Node.Internal().Loader.State().Nodes {
+		if n.Stays() && (definition.Replicas > 0 || n.Role == catalog.Voter) {
+			asked.Members.Members = append(asked.Members.Members, raft.Member{ID: n.ID})
+		}
 	}
+	answers := l.Node.Internal().Witness.AskForReplicas(ctx, &asked)
+	var able int
+	var unable error
+	for _, m := range asked.Members.Members {
+		switch a := answers[m.ID]; {
+		case a.NoArchive:
+			unable = refusal("group", nil, "%s can't load it: %v", m.ID, errNoArchive)
+		case a.NoKey && encrypted:
+			unable = refusal("group", nil, "%s can't load it: the node has no key for the encrypted archive", m.ID)
+		default:
+			able++
+		}
+	}
+	// The catalog passes over a node that refuses if the group is on only some nodes.
+	if 2*able > cmp.Or(definition.Replicas, len(asked.Members.Members)) {
+		return nil
+	}
+	return unable
+}
+
+// checkRoom refuses a group that would not fit on the disks of its nodes.
+func (l *Loader) checkRoom(ctx context.Context, definition node.NewGroup, source catalog.Source) error {
+	groups := l.Node.Internal().Loader
 	g := &catalog.Group{Source: &source}
 	g.Machine = definition.Machine
 	g.SegmentSize = definition.SegmentSize

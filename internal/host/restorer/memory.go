@@ -44,14 +44,11 @@ func (l *Loader) checkMemory(ctx context.Context, present *presentGroup, g archi
 // liveBytes replays a store on a temporary engine, and returns the size of its keys and values.
 func liveBytes(ctx context.Context, g archivedGroup) (size uint64, _ error) {
 	fault.ReportProgress(ctx, &fault.Progress{Step: "measuring the store"})
-	store, err := replay.FromArchive(ctx, g.Reader)
+	store, err := g.replay(ctx)
 	if err != nil {
 		return 0, err
 	}
 	defer store.Close()
-	if err := store.Run(ctx, func(next *ledger.Record) bool { return next.ID.Index > g.end.ID.Index }); err != nil {
-		return 0, err
-	}
 	for opts := (model.RangeOptions{Limit: 64}); ; {
 		page, err := store.Range(ctx, opts)
 		if err != nil {
@@ -65,4 +62,17 @@ func liveBytes(ctx context.Context, g archivedGroup) (size uint64, _ error) {
 		}
 		opts.From = append(slices.Clone(page.Items[len(page.Items)-1].Key), 0)
 	}
+}
+
+// replay builds the state of a verified store on a temporary engine. Close the result.
+func (g archivedGroup) replay(ctx context.Context) (*replay.Store, error) {
+	store, err := replay.FromArchive(ctx, g.Reader)
+	if err != nil {
+		return nil, err
+	}
+	if err := store.Run(ctx, func(next *ledger.Record) bool { return next.ID.Index > g.end.ID.Index }); err != nil {
+		store.Close()
+		return nil, err
+	}
+	return store, nil
 }

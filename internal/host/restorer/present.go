@@ -26,6 +26,14 @@ type presentGroup struct {
 	own bool
 }
 
+// id returns the group's ID, or 0 if p is nil.
+func (p *presentGroup) id() node.GroupID {
+	if p == nil {
+		return 0
+	}
+	return p.ID
+}
+
 // checkName returns the group that a request replaces, or nil if the name is free.
 func (l *Loader) checkName(ctx context.Context, r request) (*presentGroup, error) {
 	groups := l.Node.Internal().Loader

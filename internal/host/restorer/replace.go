@@ -18,15 +18,18 @@ import (
 // no more writes. After any error but ErrUncertain, this call has not touched the present group, and never will.
 func (l *Loader) replace(
 	ctx context.Context, present *presentGroup, g node.NewGroup, source catalog.Source, trustClock bool,
-	begin node.BeginFunc, hold *counterHold,
+	begin node.BeginFunc, counters *counterPlan,
 ) (node.GroupID, error) {
 	groups := l.Node.Internal().Loader
-	call := groups.Replace(present.ID, trustClock, withCounters(begin, hold.ids))
+	call := groups.Replace(present.ID, trustClock, begin)
+	hold := counters.hold
 	defer call.End(ctx)
 	id, err := call.Stage(ctx, g, source)
 	if err != nil {
 		return 0, notReplaced(err)
 	}
+	l.Log.Info("replacing a group; the archive keeps the present one", "group", g.Name,
+		"replaced", nameWithID(present.Name, present.ID))
 	sent := false
 	defer func() {
 		if !sent {
@@ -49,6 +52,12 @@ func (l *Loader) replace(
 		case call.IsReady(s):
 			if !stalled { // Otherwise it hands out no IDs, and could not be read.
 				err = hold.take(ctx)
+			}
+			if err == nil {
+				err = call.Prepare(ctx, counters.commands())
+			}
+			if err == nil && !stalled { // The counters are final only if no hold has ended meanwhile.
+				err = hold.renew(ctx)
 			}
 			if err != nil {
 				break

@@ -22,8 +22,9 @@ func beginStores(minimum model.Revision) node.BeginFunc {
 // then appends commands to a store's first ones. A write must follow the raise, or it would take a revision that the
 // lost history may have had.
 func then(first node.FirstCommand, commands ...[]byte) node.FirstCommand {
+	first.Before = slices.Clip(first.Before)
 	for _, command := range commands {
-		first.Before = append(slices.Clip(first.Before), first.Body)
+		first.Before = append(first.Before, first.Body)
 		first.Body = command
 	}
 	return first

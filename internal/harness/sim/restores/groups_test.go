@@ -12,6 +12,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/api/consumerkeys"
 	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
 // group is what the checks know about a store or a log. Its items are keys, or the bodies of entries.
@@ -201,6 +202,7 @@ func (r *run) itemOf(value []byte) string {
 }
 
 func (r *run) readStore(ctx context.Context, db kv.DB, opts kv.RangeOptions) (items, error) {
+	opts.From = model.PrefixEnd([]byte(countersPrefix))
 	opts.Limit = 10000
 	opts.MaxBytes = 8 << 20
 	result, err := db.Range(ctx, opts)
