@@ -43,10 +43,18 @@ func (b *backup) loadOrReplace(ctx context.Context, poll bool) (loaded, error) {
 		l.manifest = new(manifest)
 		return l, nil
 	default:
-		err = fmt.Errorf("%w; no copy of the manifest is intact; to give up the earlier backups and begin again, %s",
-			err, takeOverAdvice)
+		err = b.explainUnreadable(err)
 	}
 	return l, err
+}
+
+// explainUnreadable names the way out that suits the caller. A node may have no port for a backup by hand.
+func (a *Archive) explainUnreadable(damage error) error {
+	if s, ok := a.storage.(guardedStorage); ok {
+		return s.ExplainUnreadable(damage)
+	}
+	return fmt.Errorf("%w; no copy of the manifest is intact; to give up the earlier backups and begin again, %s",
+		damage, takeOverAdvice)
 }
 
 // recallIfIntact returns a deleted manifest if its owner's files are all there. Otherwise it returns an

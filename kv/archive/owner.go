@@ -80,7 +80,11 @@ func (r *run) checkOwner(ctx context.Context, m *manifest, c Cluster) error {
 }
 
 // guardedStorage is the storage of continuous archiving, which knows whether it has had backups before.
-type guardedStorage interface{ CheckEmpty(context.Context) error }
+type guardedStorage interface {
+	CheckEmpty(context.Context) error
+	// ExplainUnreadable returns the error of a backup that finds no intact copy of the manifest.
+	ExplainUnreadable(damage error) error
+}
 
 // checkEmpty returns nil if the run may take an archive's first backup.
 func (r *run) checkEmpty(ctx context.Context) error {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"strings"
 	"sync"
@@ -407,6 +408,11 @@ func (s polled) Polled() bool { return s.archiver.host.Closing.Err() == nil }
 
 // CheckEmpty keeps a backup from beginning a new archive in the place of one that has vanished.
 func (s polled) CheckEmpty(ctx context.Context) error { return s.archiver.checkEmpty(ctx) }
+
+// ExplainUnreadable marks a failure that no further attempt would end.
+func (polled) ExplainUnreadable(damage error) error {
+	return fmt.Errorf("%w; %w", damage, errManifestLost)
+}
 
 // uncached returns the archive as a restore would find it. A node reads that before it removes files or gives way,
 // because the manifest in its memory does not prove that the stored one is intact.

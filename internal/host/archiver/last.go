@@ -202,7 +202,7 @@ func (a *Archiver) isRefusal(err error) bool {
 	if errors.Is(err, archive.ErrOtherCluster) {
 		return a.standing.load() != waitsForOwner
 	}
-	if errors.Is(err, errVanished) {
+	if errors.Is(err, errVanished) || errors.Is(err, errManifestLost) {
 		return true // Unlike in an outage, the storage has answered.
 	}
 	return isDenied(err) || errors.Is(err, errReplaced) || errors.Is(err, archive.ErrEncrypted)

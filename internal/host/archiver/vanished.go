@@ -21,8 +21,15 @@ import (
 // key, reaches all nodes, and holds only for the place that the operator has seen.
 const anewFile = "begin-anew"
 
-var errVanished = errors.New("the archive has vanished: it had backups of this cluster, and now has none; mount its " +
-	`volume or put its files back, or, to begin anew, create an empty file named "` + anewFile + `" in the archive`)
+const anewAdvice = `create an empty file named "` + anewFile + `" in the archive`
+
+var (
+	errVanished = errors.New("the archive has vanished: it had backups of this cluster, and now has none; mount its " +
+		"volume or put its files back, or, to begin anew, " + anewAdvice)
+	// anewFile alone does not end errManifestLost. One that was left behind would give up backups unasked.
+	errManifestLost = errors.New("no copy of the manifest is intact; put one back or, to give up the earlier backups, " +
+		`move "data", "latest" and "manifests" out, and ` + anewAdvice)
+)
 
 // checkEmpty is called for an archive without backups. It returns nil if the node may take the first one.
 func (a *Archiver) checkEmpty(ctx context.Context) error {

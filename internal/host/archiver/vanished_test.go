@@ -94,6 +94,55 @@ func TestCloseFailsAtOnceWithoutItsArchiveAndNamesAStepThatWorks(t *testing.T) {
 	}
 }
 
+func TestCloseFailsAtOnceWithoutAnIntactManifestAndNamesAStepThatWorks(t *testing.T) {
+	for _, nodes := range []int{1, 3} {
+		t.Run(fmt.Sprint(nodes), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				dir := t.TempDir()
+				c := startWithDirs(t, slices.Repeat([]string{dir}, nodes))
+				time.Sleep(20 * time.Second)
+				for i := range nodes {
+					c.Crash(i) // A running node would put back the manifest in its memory.
+				}
+				manifests, err := filepath.Glob(filepath.Join(dir, "manifests", "*"))
+				require.NoError(t, err)
+				for _, name := range append(manifests, filepath.Join(dir, "latest")) {
+					require.NoError(t, os.WriteFile(name, []byte("garbage"), 0o600))
+				}
+				for i := range nodes {
+					c.Restart(i)
+				}
+				_, err = c.Store(0).Put(t.Context(), []byte("later"), nil)
+				require.NoError(t, err)
+				for i := range nodes {
+					began := time.Now()
+					err := c.Host(i).Close()
+					require.Less(t, time.Since(began), 10*time.Second)
+					if i < nodes-1 {
+						require.NoError(t, err, "a running replica has the writes")
+					} else {
+						require.ErrorContains(t, err, `move "data", "latest" and "manifests" out`)
+						require.ErrorContains(t, err, `create an empty file named "begin-anew"`)
+					}
+					c.Crash(i)
+				}
+
+				aside := t.TempDir()
+				for _, name := range []string{"data", "latest", "manifests"} {
+					require.NoError(t, os.Rename(filepath.Join(dir, name), filepath.Join(aside, name)))
+				}
+				beginAnew(t, dir)
+				for i := range nodes {
+					c.Restart(i)
+				}
+				time.Sleep(20 * time.Second)
+				requireBackup(t, dir)
+				require.NoFileExists(t, filepath.Join(dir, "begin-anew"))
+			})
+		})
+	}
+}
+
 func beginAnew(t *testing.T, dir string) {
 	require.NoError(t, os.MkdirAll(dir, 0o700))
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "begin-anew"), nil, 0o600))
