@@ -92,7 +92,7 @@ func (p *plan) decideConsumer(ctx context.Context, c *edit) (Action, error) {
 		return "", nil
 	case !p.opts.namesConsumer(c.Key):
 		if c.Current == nil && bytes.Equal(c.Key, record) {
-			c.Lost = true
+			c.Lost = p.foreign == 0 // That of another store has ended with its stream.
 			return SkipConsumer, nil
 		}
 		return "", nil
