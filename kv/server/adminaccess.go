@@ -115,7 +115,8 @@ func (s *Server) check(r *http.Request, key string, access Access) (_ rights.Sig
 		return rights.Sight{}, http.StatusUnauthorized, refusePages(key, "this page requires authentication: "+reason)
 	}
 	who := rpc.Credentials{Name: user}
-	if s.opts.Identify != nil {
+	// Without its users, as after every restart, the node can't tell a tenant from the program's own user.
+	if s.opts.Identify != nil && !s.svc.MissesUsers() {
 		if _, err := s.svc.Identify(who); err != nil { // It is the program's own user, with no rights to go by.
 			return rights.SeesAll(), http.StatusOK, nil
 		}
@@ -127,7 +128,7 @@ func refusePages(key, reason string) error {
 	return errors.New(reason + " (admin_access." + key + " in the node's settings)")
 }
 
-// checkUnfiltered is check for pages that name groups, streams and consumers to all whom they admit.
+// checkUnfiltered is check for pages that name groups and consumers to all whom they admit.
 func (s *Server) checkUnfiltered(r *http.Request, key string, access Access) (status int, refusal error) {
 	sight, status, refusal := s.check(r, key, access)
 	if refusal == nil && !sight.Details("") {

@@ -53,6 +53,21 @@ func TestACertificateOpensTheStatusWhileUsersCannotBeChecked(t *testing.T) {
 	require.Equal(t, http.StatusUnauthorized, code, "an explicit setting always needs a user")
 }
 
+func TestIdentifyShowsNoTenantWhileUsersCannotBeChecked(t *testing.T) {
+	t.Parallel()
+	a := newAuthority(t)
+	opts := withoutItsUsers(a.node("n1"))
+	opts.Identify = func(*http.Request) (string, error) { return "maybe-a-tenant", nil }
+	at := "https://" + adminPort(t, opts)
+	for _, path := range append([]string{"/readyz", "/healthz"}, statusPages...) {
+		_, body := get(t, a.visitor(""), at+path, "")
+		require.Contains(t, body, "users-store", path)
+		require.NotContains(t, body, "tenant-acme", path)
+	}
+	code, _ := get(t, a.visitor(""), at+"/metrics", "")
+	require.Equal(t, http.StatusForbidden, code)
+}
+
 func TestAStrangerGetsNoStatusWhileUsersCannotBeChecked(t *testing.T) {
 	t.Parallel()
 	a := newAuthority(t)
