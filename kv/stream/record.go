@@ -137,7 +137,7 @@ func (id consumerID) put(tx *txn.Tx, r record) {
 		tx.Fail(err)
 		return
 	}
-	attempted := r.Failures > 0 || r.Interrupted || r.Trial
+	attempted := r.Failures > 0 || r.Stalls > 0 || r.Interrupted || r.Trial
 	if attempted && r.KeysFrom != consumerkeys.NoMessages {
 		value = consumerkeys.Guarded(value)
 	}

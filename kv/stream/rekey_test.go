@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -155,37 +156,100 @@ func waitForTheEnd(ctx context.Context, _ intJob) error {
 	return ctx.Err()
 }
 
+func (f fixture) stateFormat() int {
+	item, err := f.db.Get(f.ctx, []byte("@consumers/in@c/work/state"))
+	require.NoError(f, err)
+	var state struct{ Format int }
+	require.NoError(f, msgpack.Unmarshal(item.Value, &state))
+	return state.Format
+}
+
+func (f fixture) lastReleaseDecodesRecord() bool {
+	item, err := f.db.Get(f.ctx, []byte("@consumers/in@c/offset"))
+	require.NoError(f, err)
+	return json.Unmarshal(item.Value, &struct{ Skipped uint64 }{}) == nil
+}
+
 // cmd/ledgerkv/upgrade_workers_test.go runs that release itself.
 func TestTheLastReleaseIsRefusedOnlyWhileItWouldChangeAKey(t *testing.T) {
 	embedded(t, func(f fixture) {
-		format := func() int {
-			item, err := f.db.Get(f.ctx, []byte("@consumers/in@c/work/state"))
-			require.NoError(f, err)
-			var state struct{ Format int }
-			require.NoError(f, msgpack.Unmarshal(item.Value, &state))
-			return state.Format
-		}
 		f.enqueue(0, 10)
 		stop := f.work(stream.WorkOptions{Concurrency: 2, StopTimeout: time.Second}, waitForTheEnd)
 		time.Sleep(time.Second)
-		require.Equal(f, 2, format())
+		require.Equal(f, 2, f.stateFormat())
 		stop()
-		require.Equal(f, 1, format())
+		require.Equal(f, 1, f.stateFormat())
 		require.Equal(f, 2, f.countKeys("work/body/"), "the interrupted jobs")
 	})
 	embedded(t, func(f fixture) {
-		decodes := func() bool {
-			item, err := f.db.Get(f.ctx, []byte("@consumers/in@c/offset"))
-			require.NoError(f, err)
-			return json.Unmarshal(item.Value, &struct{ Skipped uint64 }{}) == nil
-		}
 		f.publish("bad")
 		stop := f.start(stream.Options{}, failOn("bad"))
 		f.await(failing)
-		require.False(f, decodes())
+		require.False(f, f.lastReleaseDecodesRecord())
 		stop()
 		f.start(stream.Options{}, forward)
 		f.await(caughtUp)
-		require.True(f, decodes())
+		require.True(f, f.lastReleaseDecodesRecord())
+	})
+}
+
+func TestTheLastReleaseCannotTakeOverFromAHandlerThatHangs(t *testing.T) {
+	embedded(t, func(f fixture) {
+		f.publish("a")
+		for range 2 {
+			f.start(stream.Options{}, func(tx *kv.Tx, _ stream.Message) error {
+				<-tx.Context().Done()
+				return tx.Context().Err()
+			})
+		}
+		time.Sleep(time.Minute)
+		require.Contains(f, f.await(failing).Error, "did not return in time")
+		require.False(f, f.lastReleaseDecodesRecord())
+	})
+}
+
+// killedDB lets no transaction through once killed is set.
+type killedDB struct {
+	kv.DB
+	killed *atomic.Bool
+}
+
+func (db killedDB) Txn(ctx context.Context, txn kv.Txn) (kv.TxnResult, error) {
+	if db.killed.Load() {
+		return kv.TxnResult{}, errBroken
+	}
+	return db.DB.Txn(ctx, txn)
+}
+
+// The workers guide has these steps for a rollback from a program whose handler crashes it.
+func TestPausedWorkersReleaseCrashedJobsForTheLastRelease(t *testing.T) {
+	embedded(t, func(f fixture) {
+		f.enqueue(0, 5, stream.Key("k"))
+		f.enqueue(5, 10)
+		var killed atomic.Bool
+		doomed := f
+		doomed.db = killedDB{f.db, &killed}
+		stop := doomed.work(stream.WorkOptions{Concurrency: 3, StopTimeout: time.Second}, waitForTheEnd)
+		time.Sleep(time.Second)
+		killed.Store(true)
+		stop()
+		require.Equal(f, 2, f.stateFormat())
+
+		require.NoError(f, stream.Pause(f.ctx, f.db, "in", "c"))
+		stop = f.work(stream.WorkOptions{}, func(context.Context, intJob) error {
+			f.Error("a handler was called")
+			return nil
+		})
+		time.Sleep(time.Minute)
+		for job, err := range stream.Jobs(f.ctx, f.db, "in", "c", stream.JobRunning) {
+			f.Errorf("a job is still running: %v, %v", job, err)
+		}
+		require.Equal(f, 1, f.stateFormat())
+		stop()
+
+		require.NoError(f, stream.Resume(f.ctx, f.db, "in", "c"))
+		f.work(stream.WorkOptions{}, commitJob)
+		f.await(caughtUp)
+		require.ElementsMatch(f, numbers(0, 10), f.bodies("out"))
 	})
 }
