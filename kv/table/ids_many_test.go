@@ -168,6 +168,35 @@ func TestBesideAnOlderNodeOnlyTheCountersThatHaveMovedAreLimited(t *testing.T) {
 	})
 }
 
+func TestAnOlderNodeThatMissesSuchARestoreReturnsOnlyUpgraded(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		upgraded := false
+		s := newShard(t, 1000, 0, func(node int, o *kv.HostOptions) {
+			if node == 2 && !upgraded {
+				o.Node.Transport = release012{o.Node.Transport, o.Node.Transport.(transport.Querier)}
+			}
+		})
+		s.cluster.Crash(2)
+		s.draw("shard", s.names)
+		time.Sleep(time.Minute)
+		_, err := s.restore(kv.GroupRestore{Name: "shard", Time: s.point, Replace: true})
+		require.NoError(t, err, "a node that is down must not hold up a restore")
+
+		s.cluster.Restart(2)
+		time.Sleep(time.Minute)
+		require.False(t, s.cluster.Host(2).Node().Internal().Loader.State().Uploaded, "it could not read that entry")
+		require.Error(t, s.cluster.Host(2).Ready())
+		s.cluster.Crash(2)
+
+		upgraded = true
+		s.cluster.Restart(2)
+		time.Sleep(time.Minute)
+		require.True(t, s.cluster.Host(2).Node().Internal().Loader.State().Uploaded)
+		s.draw("shard", s.names)
+	})
+}
+
 func TestADryRunFindsTheNodesThatLackTheArchive(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
