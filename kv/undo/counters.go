@@ -59,6 +59,18 @@ func (c *counters) leavesAlone(ctx context.Context, change *Change) (bool, error
 	return current != nil, nil
 }
 
+// keep has a table's counter raised after an undo of its rows, since it may have been deleted with them.
+func (c *counters) keep(ctx context.Context, table string) error {
+	key := tablecatalog.CounterKey(table)
+	only := model.Span{From: key, To: keyAfter(key)}
+	change, err := nextPair(ctx, newCursor(c.past, only, c.revision), newCursor(c.cluster, only, model.Latest))
+	if change.Past == nil || err != nil {
+		return err
+	}
+	_, err = c.leavesAlone(ctx, &change)
+	return err
+}
+
 // isTable tells a table from another application's keys, which go back whatever their names are.
 func (c *counters) isTable(ctx context.Context, table string) (bool, error) {
 	key := []byte(table + "/catalog")

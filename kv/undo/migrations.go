@@ -16,7 +16,8 @@ import (
 )
 
 // A row that was missing while a migration passed returns with a mark that it owes that migration. Its next reader then
-// migrates it. docs/internals/format/keys.md has the formats.
+// migrates it. A row that has had a migration whose record is gone returns with a mark that says so.
+// docs/internals/format/keys.md has the formats.
 
 // pass is how far a migration has come. The zero value stands for one that has not begun.
 type pass struct {
@@ -56,10 +57,23 @@ type rowMark struct {
 	Digest []byte              `msgpack:"digest,omitempty"`
 }
 
+// passesOf returns the migrations as they were when a row was last in its table.
+func (p *plan) passesOf(t *table, key []byte) (passes, error) {
+	if len(t.stages) == 0 {
+		return t.passesThen, nil
+	}
+	r, err := p.trace.notes.removal(key)
+	if i := slices.IndexFunc(t.stages, func(s stage) bool { return r.revision < s.until }); i >= 0 {
+		return t.stages[i].passes, err
+	}
+	return t.passesThen, err
+}
+
 // markFor returns the mark with which a row returns, given the one that it had. Either may be nil.
-func (t *table) markFor(row *model.Item, past []byte) ([]byte, error) {
-	if t.passesThen.equal(t.passesNow) {
-		return past, nil
+func (p *plan) markFor(t *table, row *model.Item, past []byte) ([]byte, error) {
+	then, err := p.passesOf(t, row.Key)
+	if then.equal(t.passesNow) || err != nil {
+		return past, err
 	}
 	codec := rowcodec.Msgpack(reflect.TypeFor[rowMark]())
 	var mark rowMark
@@ -72,14 +86,20 @@ func (t *table) markFor(row *model.Item, past []byte) ([]byte, error) {
 	if !bytes.Equal(mark.Digest, digest[:16]) { // It was about another value.
 		mark.Owes = nil
 	}
-	for _, name := range slices.Sorted(maps.Keys(t.passesNow)) {
+	all := passes{}
+	maps.Copy(all, then)
+	maps.Copy(all, t.passesNow)
+	for _, name := range slices.Sorted(maps.Keys(all)) {
 		switch rowKey := t.rowKey(row.Key); {
-		case t.passesThen[name].hasPassed(rowKey), slices.Contains(mark.Has, name), slices.Contains(mark.Owes, name):
-		default: // Also if the pass has yet to reach the row, because it may do so before the row is written.
+		case slices.Contains(mark.Has, name), slices.Contains(mark.Owes, name):
+		case !then[name].hasPassed(rowKey):
+			// Also if the pass has yet to reach the row, because it may do so before the row is written.
 			mark.Owes = append(mark.Owes, name)
+		case !t.passesNow[name].hasPassed(rowKey):
+			mark.Has = append(mark.Has, name)
 		}
 	}
-	if len(mark.Owes) == 0 {
+	if len(mark.Owes)+len(mark.Has) == 0 {
 		return past, nil
 	}
 	mark.Digest = digest[:16]

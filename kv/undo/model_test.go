@@ -46,8 +46,9 @@ func TestUndoingOneMistakeAmongDeletesTTLsAndWritesMatchesAModel(t *testing.T) {
 	for seed := first; seed < first+tier.Pick[uint64](6, 200); seed++ {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			run(t, 1, nil, func(t *testing.T, f *fixture) {
+				rows := f.newAccountsWith(table.Options{LegacyLayout: seed%2 == 1})
 				s := &service{
-					fixture: f, accounts: f.newAccounts(), random: rand.New(rand.NewPCG(seed, 1)), model: map[string]fact{},
+					fixture: f, accounts: rows, random: rand.New(rand.NewPCG(seed, 1)), model: map[string]fact{},
 				}
 				s.work(40)
 				for i := range 3 {
@@ -58,7 +59,13 @@ func TestUndoingOneMistakeAmongDeletesTTLsAndWritesMatchesAModel(t *testing.T) {
 					require.NoError(t, f.store.Compact(f.ctx, f.write("other=1")))
 				}
 				s.undo(int(seed % 3))
-				for range 4 { // The keys that came back have to expire in time, too.
+				s.compare()
+				s.work(25)
+				f.Restart(0)
+				f.SetLeader(0)
+				f.store = f.Store(0)
+				s.undo(int(seed % 3)) // A repetition must not revive what was deleted in between.
+				for range 4 {         // The keys that came back have to expire in time, too.
 					s.compare()
 					time.Sleep(25 * time.Second)
 				}
@@ -202,6 +209,7 @@ func (s *service) undo(n int) {
 			lost++
 		} else {
 			s.model[name] = x
+			delete(s.mistakes[n], name)
 		}
 	}
 	require.Equal(s.t, lost, result.Lost)

@@ -43,7 +43,7 @@ func (p *plan) completeRow(ctx context.Context, t *table, e *edit, pastLease mod
 	}
 	markKey := t.name + "/migration/" + tablecatalog.MarksDir + string(t.rowKey(e.Key))
 	if e.Past != nil && len(markKey) <= kvlimit.MaxKeyBytes {
-		mark, err := t.markFor(e.Past, keys.wanted[markKey])
+		mark, err := p.markFor(t, e.Past, keys.wanted[markKey])
 		if err != nil {
 			return err
 		}

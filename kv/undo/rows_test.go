@@ -20,14 +20,17 @@ type accountKey struct {
 
 func (k accountKey) String() string { return fmt.Sprint(k.Tenant, " ", k.ID) }
 
-// accounts is a table with a unique index and another one.
+// accounts is a table with a unique index, a plain one, and one in which a row has any number of values.
 type accounts struct {
-	rows          *table.Table[accountKey, string]
-	unique, start *table.Secondary[string, accountKey, string]
+	rows                *table.Table[accountKey, string]
+	unique, start, ones *table.Secondary[string, accountKey, string]
 }
 
-func (f *fixture) newAccounts() accounts {
-	a := accounts{rows: table.New[accountKey, string]("accounts")}
+func (f *fixture) newAccounts() accounts { return f.newAccountsWith(table.Options{}) }
+
+func (f *fixture) newAccountsWith(opts table.Options) accounts {
+	a := accounts{rows: table.NewWith[accountKey, string]("accounts", opts)}
+	a.ones = table.MultiIndex(a.rows, "ones", func(v string) []string { return strings.Split(v, "1")[1:] })
 	a.unique = table.UniqueIndex(a.rows, "unique", func(v string) string { return v })
 	a.start = table.Index(a.rows, "start", func(v string) string { return v[:1] })
 	require.NoError(f.t, table.Prepare(f.ctx, f.store, a.rows))
@@ -66,6 +69,7 @@ func (f *fixture) requireValidIndexes(a accounts) {
 	require.NotContains(f.t, f.content("accounts/catalog"), "rebuild")
 	require.NoError(f.t, a.unique.Verify(f.ctx, f.store))
 	require.NoError(f.t, a.start.Verify(f.ctx, f.store))
+	require.NoError(f.t, a.ones.Verify(f.ctx, f.store))
 }
 
 func TestRowsAreSelectedByTheirLeadingFieldsAndKeepTheIndexesValid(t *testing.T) {
@@ -219,4 +223,15 @@ func TestARowThatMissedAMigrationGetsItOnce(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestTheRowsOfADroppedTableReturnWithItsCounter(t *testing.T) {
+	run(t, 1, nil, func(t *testing.T, f *fixture) {
+		rows := f.putOld(1)
+		good := f.write("t/last-id=7")
+		require.NoError(t, rows.Drop(f.ctx, f.store, table.BulkOptions{}))
+		_, err := undo.Prefix(f.ctx, f.store, undo.Options{Table: "t", Revision: good})
+		require.NoError(t, err)
+		require.Equal(t, "t/last-id=7", f.content("t/last-id"))
+	})
 }

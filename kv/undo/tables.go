@@ -34,6 +34,8 @@ type table struct {
 	indexes []index
 	// passesThen and passesNow are the migrations in the past state, and those that the table has after the undo.
 	passesThen, passesNow passes
+	// stages are the states before the past one from which rows return, oldest first.
+	stages []stage
 	// lacking has the hashes of the row keys that have lost an index key.
 	lacking map[uint64]struct{}
 	seed    maphash.Seed
@@ -88,6 +90,9 @@ func (p *plan) openTable(ctx context.Context, name string) (*table, error) {
 		name: name, byRow: p.opts.Table != "", lacking: map[uint64]struct{}{}, seed: maphash.MakeSeed(),
 		past: map[string]*finder{}, current: map[string]*finder{},
 	}
+	if p.opts.Delete != "" {
+		t.stages = p.trace.target.stages[name]
+	}
 	if !t.byRow && (p.opts.Overwrite || p.byKey[name] || !p.opts.selectsWholeRows(name)) {
 		return t, nil
 	}
@@ -96,18 +101,23 @@ func (p *plan) openTable(ctx context.Context, name string) (*table, error) {
 	if err == nil {
 		t.now, nowItem, err = readCatalog(ctx, p.cluster, name, model.Latest)
 	}
-	revertsMigrations := p.opts.Overwrite && len(p.opts.Fields) == 0
+	revertsMigrations := p.opts.Overwrite && len(p.opts.Fields) == 0 && nowItem != nil
 	if err == nil && !revertsMigrations {
 		t.passesThen, err = readPasses(ctx, p.past, name, p.result.Revision)
 	}
 	if err == nil && !revertsMigrations {
 		t.passesNow, err = readPasses(ctx, p.cluster, name, model.Latest)
 	}
+	takesEntries, samePasses := t.now.CanTakeEntries(past), t.passesThen.equal(t.passesNow)
+	for _, s := range t.stages {
+		takesEntries = takesEntries && t.now.CanTakeEntries(s.catalog)
+		samePasses = samePasses && s.passes.equal(t.passesNow)
+	}
 	switch {
 	case isDenied(err) && !t.byRow: // The caller may have rights on the rows and the catalog alone.
 	case err != nil:
 		return nil, err
-	case nowItem != nil && t.now.CanTakeEntries(past):
+	case nowItem != nil && takesEntries:
 		t.byRow = true
 		for indexName, x := range t.now.Indexes {
 			if x.Maintained() {
@@ -118,7 +128,7 @@ func (p *plan) openTable(ctx context.Context, name string) (*table, error) {
 		p.tables.Keep(name, t.now)
 	case nowItem == nil && t.byRow:
 		p.tables.Survey(*pastItem) // The rows need a catalog.
-	case nowItem != nil && !t.passesThen.equal(t.passesNow): // The indexes will be rebuilt, but the rows need marks.
+	case nowItem != nil && !samePasses: // The indexes will be rebuilt, but the rows need marks.
 		t.byRow = true
 	}
 	if t.byRow {

@@ -22,8 +22,19 @@ type target struct {
 	began time.Time
 	// sawFirst and sawLast are set once those revisions have turned out to belong to the delete.
 	sawFirst, sawLast bool
+	// tagged is set for a table's bulk delete. lacksSteps is set if a step may have been missed.
+	tagged, lacksSteps bool
+	// stages has the earlier states of the tables whose catalog or migrations changed between two steps.
+	stages map[string][]stage
 	// mixed has the tables that the delete has reached. It is true for those that others wrote before its end.
 	mixed map[string]bool
+}
+
+// stage is the state of a table in which the steps before the revision until found their rows.
+type stage struct {
+	until   model.Revision
+	catalog tablecatalog.Catalog
+	passes  passes
 }
 
 func (g *target) covers(key []byte) bool { return covers(g.prefixes, key) }
@@ -36,6 +47,9 @@ func (g *target) collect(t *trace, d *deletion, events []model.Event, own [][]by
 	if d.revision > g.last {
 		return nil
 	}
+	if t.gap || (g.tagged && d.at.IsZero()) { // Only a log entry has the tag.
+		g.lacksSteps = true
+	}
 	isStep := step != nil && step.head == g.first
 	if isStep {
 		if err := g.addStep(t, d, own, step); err != nil {
@@ -43,13 +57,18 @@ func (g *target) collect(t *trace, d *deletion, events []model.Event, own [][]by
 		}
 	}
 	for _, e := range events {
-		table, _ := tablecatalog.SectionOf(e.Item.Key)
+		table, section := tablecatalog.SectionOf(e.Item.Key)
 		if _, reached := g.mixed[table]; !reached || (isStep && e.Deleted) {
 			continue
 		}
 		g.mixed[table] = true
 		if e.Deleted {
 			continue
+		}
+		if _, isMigration := tablecatalog.Classify(e.Item.Key); isMigration || section == "catalog" {
+			if err := g.endStage(t.notes, table, d.revision); err != nil {
+				return err
+			}
 		}
 		if err := t.notes.putItem(e.Item); err != nil { // A later step may take a row, and leave its other keys.
 			return err
@@ -58,12 +77,29 @@ func (g *target) collect(t *trace, d *deletion, events []model.Event, own [][]by
 	return nil
 }
 
+// endStage saves a table's state before a revision changes it, because the rows that are gone miss that change.
+func (g *target) endStage(n notes, table string, revision model.Revision) (err error) {
+	if stages := g.stages[table]; len(stages) > 0 && stages[len(stages)-1].until > g.steps.LastRevision {
+		return nil
+	}
+	ctx := context.Background() // The notes stop with their own context.
+	s := stage{until: revision}
+	if s.catalog, _, err = readCatalog(ctx, n, table, model.Latest); err != nil {
+		return err
+	}
+	s.passes, err = readPasses(ctx, n, table, model.Latest)
+	g.stages[table] = append(g.stages[table], s)
+	return err
+}
+
 func (g *target) addStep(t *trace, d *deletion, keys [][]byte, step *burst) error {
 	if g.steps == nil {
 		g.steps = &burst{LargeDelete: step.LargeDelete}
 		g.origin = t.origin
 		g.began = d.search.until
+		g.tagged = d.bulk != 0
 	}
+	g.steps.LastRevision = d.revision
 	g.steps.Prefix = commonPrefix(g.steps.Prefix, step.Prefix)
 	for _, key := range keys {
 		part := d.partOf(key)
@@ -125,7 +161,7 @@ func (p *plan) fillFromDelete(ctx context.Context) error {
 	if p.foreign, err = p.foreignStoreOf(ctx, id); err != nil {
 		return err
 	}
-	g := &target{deleteID: id, mixed: map[string]bool{}}
+	g := &target{deleteID: id, mixed: map[string]bool{}, stages: map[string][]stage{}}
 	if p.trace, err = newTrace(ctx, p.cluster, p.opts, id.first-1); err != nil {
 		return err
 	}
@@ -151,6 +187,9 @@ func (g *target) check(t *trace) error {
 		hint = "an archive may have it"
 	}
 	switch {
+	case g.sawFirst && g.sawLast && g.lacksSteps:
+		return fmt.Errorf("%w: some steps between the revisions %d and %d may be in no log or archive; "+
+			"undo to revision %d instead", ErrUnavailable, g.first, g.last, g.first-1)
 	case g.sawFirst && g.sawLast:
 		return nil
 	case g.sawFirst:

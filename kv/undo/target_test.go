@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/rand"
 	"fmt"
+	"log/slog"
 	"strings"
 	"sync"
 	"testing"
@@ -14,12 +15,15 @@ import (
 	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/api/paging"
+	"github.com/ledgerkv/ledgerkv/internal/base/disk"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/access"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/table"
 	"github.com/ledgerkv/ledgerkv/kv/undo"
+	"github.com/ledgerkv/ledgerkv/node"
+	"github.com/ledgerkv/ledgerkv/raft"
 )
 
 func (f *fixture) count(prefix string) int { return len(strings.Fields(f.content(prefix))) }
@@ -123,6 +127,89 @@ func TestADeleteIsTakenBackFromTheArchiveAfterTheLogHasLostIt(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, undo.FromArchive, result.Origin)
 		require.Equal(t, map[undo.Action]uint64{undo.Create: 10}, result.Keys)
+	})
+}
+
+func TestADeleteWhoseMiddleIsInNoLogIsRefused(t *testing.T) {
+	for _, compact := range []bool{false, true} {
+		t.Run(fmt.Sprint("compact=", compact), func(t *testing.T) {
+			run(t, 1, shortLog, func(t *testing.T, f *fixture) {
+				backups := archive.New(archive.Dir(t.TempDir()), archive.Options{})
+				backUp := func() {
+					_, err := f.Host(0).Backup(f.ctx, backups, archive.BackupOptions{})
+					require.NoError(t, err)
+				}
+				rows, _ := f.newTable("t", 6)
+				backUp()
+				var steps []kv.Revision
+				progress := func(deleted int) {
+					now := f.write("other=1")
+					steps = append(steps, now-1)
+					if deleted == 4 && compact {
+						require.NoError(t, f.store.Compact(f.ctx, now))
+					}
+					switch deleted {
+					case 2:
+						backUp()
+					case 4:
+						f.trimLog()
+					}
+				}
+				_, err := rows.Query().Delete(f.ctx, f.store, table.BulkOptions{BatchRows: 2, Progress: progress})
+				require.NoError(t, err)
+				_, err = undo.Prefix(f.ctx, f.store, undo.Options{Delete: fmt.Sprint(steps[0], "-", steps[2]), Archive: backups})
+				require.ErrorIs(t, err, undo.ErrUnavailable)
+				require.ErrorContains(t, err, "some steps")
+				require.Empty(t, f.content("t/row/"))
+			})
+		})
+	}
+}
+
+// bubbleClock is a node.Clock for a synctest bubble, in which the default one is negative.
+type bubbleClock struct{ start time.Time }
+
+func (c bubbleClock) Monotonic() raft.Monotonic { return raft.Monotonic(time.Since(c.start) + 1) }
+func (bubbleClock) Wall() int64                 { return time.Now().UnixNano() }
+
+func TestAnUndoDoesNotFollowTheTimelineOfARestoredCopy(t *testing.T) {
+	run(t, 1, shortLog, func(t *testing.T, f *fixture) {
+		backups := archive.New(archive.Dir(t.TempDir()), archive.Options{})
+		backUp := func(h *kv.Host) {
+			time.Sleep(time.Second)
+			_, err := h.Backup(f.ctx, backups, archive.BackupOptions{TakeOver: true})
+			require.NoError(t, err)
+		}
+		f.fill("a/", 12)
+		backUp(f.Host(0))
+
+		files := disk.New(1)
+		restored, err := kv.RestoreArchive(f.ctx, backups, kv.RestoreArchiveOptions{Dir: "data", FS: files, Node: "new"})
+		require.NoError(t, err)
+		store, log := kv.StoreGroup(1, "kv"), kv.LogGroup(2, "log")
+		shortLog(&store)
+		log.SegmentSize = 1 << 20
+		other, err := kv.OpenHost(f.ctx, kv.HostOptions{
+			Node: node.Options{
+				Dir: "data", FS: files, Owners: 1, ID: restored.Node, Cluster: restored.Cluster,
+				Clock: bubbleClock{time.Now()}, Logger: slog.New(slog.DiscardHandler),
+			},
+			Groups: []kv.GroupOptions{store, log},
+		})
+		require.NoError(t, err)
+		_, err = other.Store("kv").Put(f.ctx, []byte("other"), nil)
+		require.NoError(t, err)
+		backUp(other)
+		require.NoError(t, other.Close())
+
+		backUp(f.Host(0))
+		mistake := f.write("a/")
+		backUp(f.Host(0))
+		require.NoError(t, f.store.Compact(f.ctx, f.write("other=1")))
+		f.trimLog()
+		_, err = undo.Prefix(f.ctx, f.store, undo.Options{Delete: fmt.Sprint(mistake), Archive: backups})
+		require.NoError(t, err)
+		require.Equal(t, 12, f.count("a/"))
 	})
 }
 

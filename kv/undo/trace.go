@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/client"
@@ -129,14 +130,13 @@ func (t *trace) readArchive(ctx context.Context, s *search) error {
 			return err
 		}
 	}
-	for _, series := range catalog.Series {
+	// Only the newest timeline that has the store is read. Another may have changes that the store never had.
+	for _, series := range slices.Backward(catalog.Series) {
 		for _, g := range series.Groups {
 			switch {
 			case g.Name != present.Group, g.Kind != archive.Store:
 			case g.ID == t.foreign, t.foreign == 0 && isPresent(g, present):
-				if err := t.readRanges(ctx, s, series, g); err != nil {
-					return err
-				}
+				return t.readRanges(ctx, s, series, g)
 			}
 		}
 	}

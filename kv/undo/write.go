@@ -66,7 +66,7 @@ func (w *writer) apply(ctx context.Context, p *plan) error {
 				return nil
 			case !c.Action.writes():
 				return w.report(c)
-			case migration:
+			case migration && w.opts.Overwrite: // Otherwise it is missing, and must return before the rows that had it.
 				migrations = append(migrations, c)
 				return nil
 			case consumerkeys.IsRecord(c.Key):
