@@ -126,6 +126,10 @@ func printDeletes(call *cli.Call, found *undo.Found) error {
 	for _, d := range found.Deletes { // Scripts read the columns on the standard output.
 		fmt.Fprintf(call.Err, "to take back the %d keys of %s:\n  %s\n", d.Keys, describeKeys(&d), undoLine(call, &d))
 	}
+	if slices.ContainsFunc(found.Deletes, func(d undo.LargeDelete) bool { return d.Time.IsZero() }) {
+		fmt.Fprintln(call.Err, "a delete without a time is older than the log, and may be only one step of a larger one; "+
+			"an --archive that has its log shows the whole")
+	}
 	switch {
 	case found.From == 0:
 		fmt.Fprintln(call.Err, "found no revisions in that time")

@@ -30,3 +30,14 @@ func TestADeleteInAFormerStoreIsUndoneToTheMomentBeforeIt(t *testing.T) {
 	require.Equal(t, time.Nanosecond, deleted.Sub(flag.Time))
 	require.Equal(t, "-", undoTo(time.Time{}))
 }
+
+func TestADeleteWithoutATimeIsSaidToBePerhapsOneStep(t *testing.T) {
+	notes := func(deleted time.Time) string {
+		var out strings.Builder
+		call := &cli.Call{Streams: cli.Streams{Out: io.Discard, Err: &out}}
+		require.NoError(t, printDeletes(call, &undo.Found{Deletes: []undo.LargeDelete{{Revision: 5, Time: deleted}}}))
+		return out.String()
+	}
+	require.Contains(t, notes(time.Time{}), "only one step")
+	require.NotContains(t, notes(time.Now()), "only one step")
+}

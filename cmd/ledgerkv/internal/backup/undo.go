@@ -238,7 +238,7 @@ func (u *undoCommand) conclude(call *cli.Call, r *undo.Result, refused bool, inc
 		return cli.Exit(cli.ExitUnequal, errors.New(strings.Join(choices, "\n")))
 	case incomplete != nil:
 		return cli.Exit(cli.ExitUnequal, incomplete)
-	case conflicts > 0:
+	case conflicts > 0 && u.opts.Delete == "": // The undo of a delete is meant to keep what was written since.
 		return cli.Exit(cli.ExitUnequal, fmt.Errorf(
 			"other clients wrote %d keys during the undo, and those were kept; --overwrite reverts them", conflicts))
 	case r.Lost > 0:

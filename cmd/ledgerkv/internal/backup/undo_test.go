@@ -7,7 +7,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
+	"github.com/ledgerkv/ledgerkv/kv/undo"
 )
 
 func TestUndoSaysWhereADroppedStoresBackupsEnd(t *testing.T) {
@@ -23,4 +25,12 @@ func TestUndoSaysWhereADroppedStoresBackupsEnd(t *testing.T) {
 	require.Empty(t, warning("acme", 10))
 	require.Empty(t, warning("acme", 25))
 	require.Empty(t, warning("other", 15))
+}
+
+func TestAWriteDuringAnUndoFailsOnlyAnUndoToAPoint(t *testing.T) {
+	result := &undo.Result{Keys: map[undo.Action]uint64{undo.SkipConflict: 1}}
+	toPoint := undoCommand{opts: undo.Options{Revision: 2}}
+	require.ErrorContains(t, toPoint.conclude(new(cli.Call), result, false, nil), "--overwrite reverts them")
+	ofDelete := undoCommand{opts: undo.Options{Delete: "3"}}
+	require.NoError(t, ofDelete.conclude(new(cli.Call), result, false, nil))
 }
