@@ -105,6 +105,8 @@ func (c releasedCluster) checkArchive(engine string) {
 	latest := restore()
 	earlier := restore("--revision", strings.TrimSpace(c.read("revision-of-order-25"))).as("root")
 
+	require.Contains(c.t, latest.as("root").good("stream", "consumers"), "is paused until")
+	latest.as("root").good("stream", "resume", "--all") // That removes the only key which the restore has added.
 	require.ElementsMatch(c.t, c.objects(c.read("range.json"))[0]["items"], latest.list("items", "range", "--from", ""))
 	log := latest.as("root").good("log", "tail", "--from", "1", "--follow=false")
 	require.Equal(c.t, 40, strings.Count(log, "message "))
