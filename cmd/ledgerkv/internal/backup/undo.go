@@ -348,7 +348,9 @@ func (u *undoCommand) printResult(call *cli.Call, w io.Writer, r *undo.Result, r
 	_, err := fmt.Fprintf(w, "%s %s from the %s: %d created, %d updated, %d deleted, %d skipped, %d unchanged\n",
 		outcome, what, r.Origin, created, updated, deleted, skipped, r.Unchanged)
 	if err == nil && !u.opts.DryRun && !refused && created+updated+deleted > 0 {
-		_, err = fmt.Fprintf(w, "to revert this, undo to --revision %d\n", r.Before)
+		_, err = fmt.Fprintf(w,
+			"to revert this and later writes to these keys, select them with --overwrite, and undo to --revision %d\n",
+			r.Before)
 	}
 	return err
 }
