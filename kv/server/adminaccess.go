@@ -116,7 +116,7 @@ func (s *Server) check(r *http.Request, key string, access Access) (_ rights.Sig
 	}
 	who := rpc.Credentials{Name: user}
 	// Without its users, as after every restart, the node can't tell a tenant from the program's own user.
-	if s.opts.Identify != nil && !s.svc.MissesUsers() {
+	if s.opts.Identify != nil && !s.svc.MayMissTenants() {
 		if _, err := s.svc.Identify(who); err != nil { // It is the program's own user, with no rights to go by.
 			return rights.SeesAll(), http.StatusOK, nil
 		}

@@ -127,6 +127,23 @@ func (s *Service) MissesUsers() bool {
 	return k.missesUsers() || s.replaysBackup()
 }
 
+// MayMissTenants is MissesUsers, except for a node that has no users and is locked only by Options.RequireAuth.
+// That state lasts for ever in a program that identifies its own users.
+func (s *Service) MayMissTenants() bool {
+	k, _ := s.known()
+	record := usersRecord(s.recorded.Load())
+	switch {
+	case s.replaysBackup():
+		return true
+	case !k.missesUsers():
+		return false
+	case k.exist, s.sawUsers.Load(), record == usersExist:
+		return true
+	default:
+		return k.State == nil && record != usersNone
+	}
+}
+
 func (k Known) missesUsers() bool { return k.HadUsers && (k.State == nil || !k.State.AuthEnabled()) }
 
 // locked reports whether callers must authenticate although the access state does not say so.
