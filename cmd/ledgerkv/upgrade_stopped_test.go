@@ -44,7 +44,7 @@ func TestAnOlderClusterIsUpgradedByStoppingAllNodes(t *testing.T) {
 	stop(1)
 	m.program = ""
 	start(1)
-	nodes[1].logged(t, "found 12 to 13: "+step) // It has called an older node.
+	nodes[1].logged(t, "found 12 to 14: "+step) // It has called an older node.
 	nodes[2].logged(t, step)
 	nodes[3].logged(t, step)
 	joiner := m.server(4, m.name(4), "--seeds", m.port(2, 2))
