@@ -74,6 +74,24 @@ func TestACountSubtractsTheExpiredRows(t *testing.T) {
 	})
 }
 
+func TestACountOmitsMoreExpiredRowsThanItSubtracts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cluster, ctx := kvtest.New(t, 1), t.Context()
+		users := newUsers()
+		on := users.On(cluster.Store(0))
+		require.NoError(t, on.Put(ctx, "lasting", user{}))
+		for i := range 1100 { // A count subtracts at most 1,024.
+			require.NoError(t, on.PutWith(ctx, fmt.Sprint(i), user{}, table.PutOptions{TTL: time.Minute}))
+		}
+		cluster.Stop(0)
+		time.Sleep(time.Minute) // The deadlines pass, but the leases do not.
+		cluster.Restart(0)
+		count, err := users.Query().Count(ctx, cluster.Store(cluster.Leader()))
+		require.NoError(t, err)
+		require.Equal(t, 1, count)
+	})
+}
+
 func TestACountOfRowsWithoutTTLsNeedsNoRightToDeadlines(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cluster, ctx := kvtest.New(t, 1), t.Context()
