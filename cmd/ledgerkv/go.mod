@@ -5,9 +5,9 @@ go 1.27.0
 require (
 	filippo.io/age v1.4.0
 	github.com/go-logr/logr v1.4.4
-	github.com/ledgerkv/ledgerkv v0.0.0-20270108104034-0eb6ef7680f9
-	github.com/ledgerkv/ledgerkv/kv/archive/remote v0.0.0-20270108104034-0eb6ef7680f9
-	github.com/ledgerkv/ledgerkv/kv/etcd v0.0.0-20270108104034-0eb6ef7680f9
+	github.com/ledgerkv/ledgerkv v0.0.0-20270108193301-b0779591fd6b
+	github.com/ledgerkv/ledgerkv/kv/archive/remote v0.0.0-20270108193301-b0779591fd6b
+	github.com/ledgerkv/ledgerkv/kv/etcd v0.0.0-20270108193301-b0779591fd6b
 	github.com/spf13/cobra v1.10.2
 	github.com/spf13/pflag v1.1.0
 	github.com/stretchr/testify v1.12.1
@@ -28,6 +28,20 @@ require (
 	github.com/HdrHistogram/hdrhistogram-go v1.4.0 // indirect
 	github.com/RaduBerinde/axisds v0.1.0 // indirect
 	github.com/RaduBerinde/btreemap v0.0.0-20250419174037-3d62b7205d54 // indirect
+	github.com/aws/aws-sdk-go-v2 v1.52.1 // indirect
+	github.com/aws/aws-sdk-go-v2/config v1.34.9 // indirect
+	github.com/aws/aws-sdk-go-v2/credentials v1.22.9 // indirect
+	github.com/aws/aws-sdk-go-v2/feature/ec2/imds v1.20.23 // indirect
+	github.com/aws/aws-sdk-go-v2/internal/configsources v1.5.26 // indirect
+	github.com/aws/aws-sdk-go-v2/internal/endpoints/v2 v2.8.26 // indirect
+	github.com/aws/aws-sdk-go-v2/internal/v4a v1.5.26 // indirect
+	github.com/aws/aws-sdk-go-v2/service/internal/accept-encoding v1.13.36 // indirect
+	github.com/aws/aws-sdk-go-v2/service/internal/presigned-url v1.14.26 // indirect
+	github.com/aws/aws-sdk-go-v2/service/signin v1.16.9 // indirect
+	github.com/aws/aws-sdk-go-v2/service/sso v1.41.9 // indirect
+	github.com/aws/aws-sdk-go-v2/service/ssooidc v1.46.9 // indirect
+	github.com/aws/aws-sdk-go-v2/service/sts v1.57.9 // indirect
+	github.com/aws/smithy-go v1.35.0 // indirect
 	github.com/beorn7/perks v1.0.1 // indirect
 	github.com/cenkalti/backoff/v7 v7.0.3 // indirect
 	github.com/cespare/xxhash/v2 v2.3.0 // indirect
