@@ -421,7 +421,7 @@ func (t *core) settleRow(tx *txn.Tx, s migrationState, storeKey []byte, limit *b
 	step := rowMigration{row: row, owed: s.owed(t.declaredMigrations(), t.rowKey(storeKey), mark)}
 	step.mark = s.paid(step.owed, t.rowKey(storeKey), mark)
 	step.late = len(mark.Owes) > 0
-	if len(step.owed) == 0 && !step.mark.isEmpty() {
+	if len(step.owed) == 0 && !step.mark.IsEmpty() {
 		limit.add(len(row.Value))
 		return false, nil
 	}

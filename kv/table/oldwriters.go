@@ -351,7 +351,7 @@ func (t *core) planMark(tx *txn.Tx, c catalog, storeKey []byte) (mark rowMark, _
 		// An update keeps what a migration has added, so a migrated row must not owe it again.
 		mark.Owes = slices.DeleteFunc(mark.Owes, func(name string) bool { return !slices.Contains(v.oldFor, name) })
 	} else {
-		mark = rowMark{Owes: v.oldFor, Lacks: v.lacks, stored: mark.stored}
+		mark.RowMark = tablecatalog.RowMark{Owes: v.oldFor, Lacks: v.lacks}
 	}
 	mark = v.paid(slices.Concat(t.declaredMigrations(), v.skipped), t.rowKey(storeKey), mark)
 	if len(v.unfinished) > 0 {

@@ -2,15 +2,12 @@ package table
 
 import (
 	"bytes"
-	"crypto/sha256"
 	"errors"
 	"fmt"
-	"reflect"
 	"slices"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
-	"github.com/ledgerkv/ledgerkv/internal/table/rowcodec"
 	"github.com/ledgerkv/ledgerkv/internal/table/tablecatalog"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/txn"
@@ -22,27 +19,11 @@ import (
 // marksDir follows the prefix of the migrations' records, and sorts after all their names.
 const marksDir = tablecatalog.MarksDir
 
-// rowMark is the value of a mark.
+// rowMark is the mark of a row, which is zero for most.
 type rowMark struct {
-	// Owes and Has name the migrations that the row lacks or has had, wherever their passes are.
-	Owes []string `msgpack:"owes,omitempty"`
-	Has  []string `msgpack:"has,omitempty"`
-	// Lacks has, for some of Owes, the paths that the row's creator lacked; see migratedIfFilling.
-	Lacks map[string][]string `msgpack:"lacks,omitempty"`
-	// Digest identifies the value that owes. A restore, or a program of release 0.11, replaces a row and leaves its
-	// mark, and the new value must not be migrated twice.
-	Digest []byte `msgpack:"digest,omitempty"`
+	tablecatalog.RowMark
 	// stored is set if the store has the mark's key.
-	stored bool `msgpack:"-"`
-}
-
-var markCodec = rowcodec.Msgpack(reflect.TypeFor[rowMark]())
-
-func (m rowMark) isEmpty() bool { return len(m.Owes)+len(m.Has) == 0 }
-
-func digestOfRow(data []byte) []byte {
-	sum := sha256.Sum256(data)
-	return sum[:16]
+	stored bool
 }
 
 func (t *core) migrationsPrefix() string { return t.name + "/migration/" }
@@ -60,18 +41,15 @@ func (t *core) markKeys(storeKey []byte) [][]byte {
 }
 
 // parseMark decodes the mark of a row. A missing one has a nil Key.
-func parseMark(item, row model.Item) (mark rowMark, _ error) {
+func parseMark(item, row model.Item) (rowMark, error) {
 	if item.Key == nil {
-		return mark, nil
+		return rowMark{}, nil
 	}
-	if _, err := markCodec.Unmarshal(item.Value, &mark); err != nil {
-		return mark, &DecodeError{StoreKey: item.Key, Err: err}
+	mark, err := tablecatalog.ParseRowMark(item.Value, row.Value)
+	if err != nil {
+		return rowMark{}, &DecodeError{StoreKey: item.Key, Err: err}
 	}
-	if len(mark.Owes) > 0 && !bytes.Equal(mark.Digest, digestOfRow(row.Value)) {
-		mark.Owes = nil
-	}
-	mark.stored = true
-	return mark, nil
+	return rowMark{RowMark: mark, stored: true}, nil
 }
 
 func (t *core) readMark(from source, row model.Item) (rowMark, error) {
@@ -88,7 +66,7 @@ func (t *core) readMark(from source, row model.Item) (rowMark, error) {
 
 // checkMark fails if a row needs a mark, and its key is too long for one.
 func (t *core) checkMark(storeKey []byte, mark rowMark) error {
-	if size := len(t.markKey(storeKey)); size > kvlimit.MaxKeyBytes && !mark.isEmpty() {
+	if size := len(t.markKey(storeKey)); size > kvlimit.MaxKeyBytes && !mark.IsEmpty() {
 		return t.errorOfRow(storeKey, &model.InvalidError{
 			Field: "key", Err: model.ErrTooLarge,
 			Problem: fmt.Sprintf("expected at most %d bytes in a migration's mark, found %d",
@@ -100,17 +78,13 @@ func (t *core) checkMark(storeKey []byte, mark rowMark) error {
 
 // writeMark stores or removes the mark of a row. It has the row's lease, so that they expire together.
 func (t *core) writeMark(tx *txn.Tx, row model.Item, mark rowMark) error {
-	if mark.isEmpty() {
+	if mark.IsEmpty() {
 		if mark.stored {
 			tx.Delete(t.markKey(row.Key))
 		}
 		return nil
 	}
-	mark.Digest = nil
-	if len(mark.Owes) > 0 {
-		mark.Digest = digestOfRow(row.Value)
-	}
-	data, err := markCodec.Marshal(&mark)
+	data, err := mark.Marshal(row.Value)
 	if err != nil {
 		return inTx{tx}.fail(err)
 	}
