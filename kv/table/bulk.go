@@ -22,6 +22,8 @@ type BulkOptions struct {
 	BatchRows int
 	// Progress, if set, is called after each batch with the number of rows that this call has written or deleted.
 	Progress func(rows int)
+	// Put has the options with which Load puts each row. The other calls ignore it.
+	Put PutOptions
 }
 
 // bulk is one call that writes many rows.
@@ -45,10 +47,11 @@ func (b *bulk) committed(rows int) {
 // each row together with its index entries. [NextID] stays above the loaded keys, even if their rows are deleted.
 // That takes one more key, which Load leaves out if a quota or the user's rights refuse it.
 //
-// Load stops at the first row that Put would refuse, and the rows before that one are stored. After kv.ErrUncertain,
+// Load stops at the first row that PutWith would refuse, and the rows before that one are stored. After kv.ErrUncertain,
 // one more batch may have been stored. To finish after any failure or a crash, load the same rows again.
 func (b Bound[K, V]) Load(ctx context.Context, rows iter.Seq2[K, V], opts BulkOptions) (int, error) {
-	return load(ctx, b.db, b.table.core, pointersTo(rows), opts)
+	l := loader{bulk: bulk{table: b.table.core, opts: opts}, db: b.db}
+	return l.result(l.load(ctx, encodeRows(b.table.core, pointersTo(rows), opts.Put)))
 }
 
 // pointersTo yields the values as pointers, for code that does not depend on V.
@@ -60,22 +63,20 @@ func pointersTo[K, V any](rows iter.Seq2[K, V]) iter.Seq2[K, any] {
 	}
 }
 
-func load[K any](ctx context.Context, db model.DB, t *core, rows iter.Seq2[K, any], opts BulkOptions) (int, error) {
-	l := loader{bulk: bulk{table: t, opts: opts}, db: db}
-	err := l.load(ctx, func(yield func(encodedRow, error) bool) {
+// encodeRows validates and encodes the puts of rows.
+func encodeRows[K any](t *core, rows iter.Seq2[K, any], opts PutOptions) iter.Seq2[encodedRow, error] {
+	return func(yield func(encodedRow, error) bool) {
 		for key, value := range rows {
-			var row encodedRow
-			var err error
-			row.storeKey, err = storeKeyOf(t, key)
+			var data []byte
+			storeKey, err := storeKeyOf(t, key)
 			if err == nil {
-				row.data, err = t.encode(row.storeKey, value)
+				data, err = t.encodePut(storeKey, value, opts)
 			}
-			if !yield(row, err) {
+			if !yield(encodedRow{storeKey, bytes.Clone(data)}, err) { // A custom codec may return the row's own memory.
 				return
 			}
 		}
-	})
-	return l.result(err)
+	}
 }
 
 // result returns the number of committed rows, and an error that doesn't deny them.
@@ -108,7 +109,6 @@ func (l *loader) load(ctx context.Context, rows iter.Seq2[encodedRow, error]) er
 		if invalid != nil {
 			return cmp.Or(l.flush(ctx), invalid)
 		}
-		row.data = bytes.Clone(row.data) // A custom codec may return the row's own memory.
 		l.waiting = append(l.waiting, row)
 		limit.add(len(row.storeKey) + len(row.data))
 		if !limit.reached() {
@@ -140,7 +140,7 @@ func (l *loader) store(ctx context.Context, raiseCounter bool) error {
 	var refusal error
 	err := inBatches(ctx, l.db, len(l.waiting), func(tx *txn.Tx, limit *batchLimit) (more bool, _ error) {
 		var stored int
-		stored, refusal = l.table.putRows(tx, l.waiting[:min(limit.size, len(l.waiting))])
+		stored, refusal = l.table.putRows(tx, l.waiting[:min(limit.size, len(l.waiting))], l.opts.Put)
 		if tx.Err() != nil || stored == 0 {
 			return false, cmp.Or(tx.Err(), refusal)
 		}

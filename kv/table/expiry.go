@@ -24,18 +24,18 @@ func (o PutOptions) choices() (n int) {
 	return n
 }
 
-// checkTTLChosen refuses a put without options if the transaction has read the row with a TTL or lease, and the row
-// still has one. A value doesn't show its TTL, so a row that is read and put back would never expire.
-func (t *core) checkTTLChosen(tx *txn.Tx, storeKey []byte, opts PutOptions) error {
-	if opts.choices() > 0 || !noteOf(tx, storeKey).leased {
+// checkTTLChosen refuses a put without options over a row that has a TTL or lease. A value doesn't show its TTL, so a
+// row that is read and put back would never expire.
+func (t *core) checkTTLChosen(tx *txn.Tx, storeKey []byte, opts putOptions) error {
+	if opts.choices() > 0 || opts.create || tx.Internal().Buffer.AssumeUnleased(storeKey) {
 		return nil
 	}
 	row, _, err := t.getRow(inTx{tx}, storeKey)
 	if err != nil || row.Lease == 0 {
 		return err
 	}
-	return t.errorOfRow(storeKey, t.invalid("options", errors.New("the transaction has read this row, which has a "+
-		"TTL or lease; call PutWith, and set KeepTTL, RemoveTTL, or a new TTL or Lease")))
+	return t.errorOfRow(storeKey, t.invalid("options", errors.New("the row has a TTL or lease; set KeepTTL, RemoveTTL, "+
+		"or a new TTL or Lease, in PutWith, PutAllWith or BulkOptions.Put")))
 }
 
 func (t *core) putDeadline(tx *txn.Tx, rowKey []byte, ttl time.Duration, lease model.LeaseID) {

@@ -134,7 +134,7 @@ func TestBusyWritersShareLeases(t *testing.T) {
 		}
 		require.Less(t, len(leases), 40)
 		require.NoError(t, on.Delete(ctx, "98"))
-		require.NoError(t, on.Put(ctx, "99", user{}))
+		require.NoError(t, on.PutWith(ctx, "99", user{}, table.PutOptions{RemoveTTL: true}))
 		require.Len(t, keysOf(t, users.Query().Rows(ctx, store)), 99, "the other rows keep their lease")
 
 		require.NoError(t, store.Revoke(ctx, put(100)))

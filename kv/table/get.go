@@ -21,8 +21,8 @@ func (t *core) get(tx *txn.Tx, storeKey []byte) (any, error) {
 	row.value, row.unknown, row.err = t.decodeValue(storeKey, item.Value)
 	if row.unknown {
 		row = t.checkRenamed(t.stateAt(inTx{tx}), item, row)
+		noteUnknown(tx, storeKey)
 	}
-	noteRead(tx, item, row.unknown)
 	return t.localize(row.value), row.err
 }
 

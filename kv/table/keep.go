@@ -27,7 +27,7 @@ func (t *core) lacksFields(c catalog) bool {
 
 // withStoredFields returns the bytes that a put stores: data, and the fields of the live row that V lacks.
 func (t *core) withStoredFields(tx *txn.Tx, c catalog, storeKey, data []byte) ([]byte, error) {
-	if !t.lacksFields(c) && !noteOf(tx, storeKey).unknown {
+	if !t.lacksFields(c) && !hasUnknown(tx, storeKey) {
 		return data, nil
 	}
 	// An expired row is absent, so its successor inherits nothing.

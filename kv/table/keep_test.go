@@ -56,7 +56,7 @@ func requireKept[Old, New any](t *testing.T, db kv.DB, name string, stored New, 
 		newer := table.NewWith[string, New](fmt.Sprint(name, i), table.Options{Codec: codec}).On(db)
 		require.NoError(t, older.On(db).Put(ctx, "ann", update))
 		for call, put := range putsWithoutARead(ctx, db, older, update) {
-			require.NoError(t, newer.Put(ctx, "ann", stored))
+			require.NoError(t, newer.PutWith(ctx, "ann", stored, table.PutOptions{RemoveTTL: true}))
 			require.NoError(t, put(), call)
 			got, err := newer.Get(ctx, "ann")
 			require.NoError(t, err)

@@ -144,6 +144,7 @@ func (r *layoutRun) step() {
 func (r *layoutRun) put(key, value string, db kv.DB) {
 	row := user{Email: value, Tags: []string{r.name(), r.name()}[:r.random.IntN(3)]}
 	opts := table.PutOptions{TTL: time.Duration(r.random.IntN(2)) * 20 * time.Second}
+	opts.RemoveTTL = opts.TTL == 0
 	err := r.program().On(db).PutWith(r.Context(), key, row, opts)
 	for other, u := range r.rows {
 		if other != key && u.Email == value {

@@ -169,7 +169,7 @@ func TestAtLeastRevisionReadsOwnWriteOnAnotherReplica(t *testing.T) {
 		table.Index(users, "city", city)
 		var written kv.Revision
 		require.NoError(t, kv.Update(ctx, cluster.Store(0), func(tx *kv.Tx) error {
-			users.Put(tx, "ann", user{City: "Oslo"})
+			users.PutWith(tx, "ann", user{City: "Oslo"}, table.PutOptions{RemoveTTL: true})
 			tx.OnCommit(func(revision kv.Revision) { written = revision })
 			return nil
 		}))

@@ -33,26 +33,15 @@ func prefetchKeys[K any](t *core, tx *txn.Tx, keys []K) {
 // takes all rows from the sequence before it writes the first, unless they exceed a transaction's limits.
 // It ends the sequence once the transaction has failed. For any number of rows, use [Bound.Load].
 func (t *Table[K, V]) PutAll(tx *txn.Tx, rows iter.Seq2[K, V]) {
-	putSequence(t.core, tx, pointersTo(rows))
+	t.PutAllWith(tx, rows, PutOptions{})
 }
 
-func putSequence[K any](t *core, tx *txn.Tx, rows iter.Seq2[K, any]) {
-	tx.Fail(t.putAll(tx, func(yield func(encodedRow, error) bool) {
-		for key, value := range rows {
-			var row encodedRow
-			var err error
-			row.storeKey, err = storeKeyOf(t, key)
-			if err == nil {
-				row.data, err = t.encodePut(row.storeKey, value, PutOptions{})
-			}
-			if !yield(row, err) {
-				return
-			}
-		}
-	}))
+// PutAllWith is PutAll with options for each row.
+func (t *Table[K, V]) PutAllWith(tx *txn.Tx, rows iter.Seq2[K, V], opts PutOptions) {
+	tx.Fail(t.core.putAll(tx, encodeRows(t.core, pointersTo(rows), opts), opts))
 }
 
-func (t *core) putAll(tx *txn.Tx, rows iter.Seq2[encodedRow, error]) error {
+func (t *core) putAll(tx *txn.Tx, rows iter.Seq2[encodedRow, error], opts PutOptions) error {
 	if err := tx.Err(); err != nil {
 		return err
 	}
@@ -63,37 +52,24 @@ func (t *core) putAll(tx *txn.Tx, rows iter.Seq2[encodedRow, error]) error {
 		if err != nil {
 			return err
 		}
-		row.data = bytes.Clone(row.data) // A custom codec may return the row's own memory.
 		waiting = append(waiting, row)
 		size += len(row.storeKey) + len(row.data)
 		if size <= full && len(waiting) <= kvlimit.MaxOps {
 			continue
 		}
 		// Only the transaction can tell whether it is too large, because rows may replace each other.
-		if err := t.putEach(tx, waiting); err != nil {
+		if _, err := t.putRows(tx, waiting, opts); err != nil {
 			return err
 		}
 		waiting = nil
 		size = 0
 	}
-	return t.putEach(tx, waiting)
-}
-
-func (t *core) putEach(tx *txn.Tx, rows []encodedRow) error {
-	if err := t.prefetchPuts(tx, rows); err != nil {
-		return err
-	}
-	for _, row := range rows {
-		put := func() error { return t.putChecked(tx, row.storeKey, row.data, putOptions{}) }
-		if err := tx.Internal().Write(t.name, put); err != nil {
-			return err
-		}
-	}
-	return tx.Err()
+	_, err := t.putRows(tx, waiting, opts)
+	return err
 }
 
 // prefetchPuts reads ahead for puts of these rows.
-func (t *core) prefetchPuts(tx *txn.Tx, rows []encodedRow) error {
+func (t *core) prefetchPuts(tx *txn.Tx, rows []encodedRow, opts PutOptions) error {
 	if !prefetches(tx) || len(rows) == 0 {
 		return nil
 	}
@@ -105,6 +81,10 @@ func (t *core) prefetchPuts(tx *txn.Tx, rows []encodedRow) error {
 		var plan readPlan
 		for _, row := range rows {
 			t.planWrite(&plan, c, row.storeKey, row.data)
+			if opts.KeepTTL || opts.TTL != 0 || tx.Internal().Leased[string(row.storeKey)] {
+				rowKey := t.rowKey(row.storeKey)
+				plan.keys = append(plan.keys, row.storeKey, join(t.deadlines, rowKey), join(t.ttls, rowKey))
+			}
 		}
 		plan.fetch(tx)
 		return nil

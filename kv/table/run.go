@@ -173,8 +173,8 @@ func (r *queryRun) visitRow(position, storeKey []byte, row *model.Item) (more bo
 	if r.index != nil && m.err == nil && !r.checkEntry(&m, row.Value) {
 		return true
 	}
-	if r.update.tx != nil {
-		noteRead(r.update.tx, *row, m.unknown)
+	if r.update.tx != nil && m.unknown {
+		noteUnknown(r.update.tx, storeKey)
 	}
 	if len(r.filters) > 0 && !r.accepts(m.decoded) {
 		return true

@@ -263,7 +263,7 @@ func TestRowsExpireWithTheirEntries(t *testing.T) {
 		byTag := table.MultiIndex(users, "tag", tags)
 		require.NoError(t, byTag.Build(ctx, db))
 		put("kept", table.PutOptions{KeepTTL: true})
-		put("cleared", table.PutOptions{})
+		put("cleared", table.PutOptions{RemoveTTL: true})
 		put("extended", table.PutOptions{TTL: 10 * time.Second})
 		time.Sleep(7 * time.Second)
 		require.Equal(t, []string{"cleared", "extended"}, keysOf(t, byTag.Where("t").Rows(ctx, db)))

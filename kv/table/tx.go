@@ -14,8 +14,8 @@ import (
 type txState struct {
 	// now decides which rows have expired. It is zero until it is needed.
 	now time.Time
-	// notes has the rows that were read and that a put must treat with care, by their keys in the store.
-	notes map[string]readNote
+	// unknown has the store keys of the rows that were read and may have fields that their reader lacks.
+	unknown map[string]bool
 	// shared has the shared leases that the attempt uses.
 	shared []sharedLease
 	// views has what the attempt has read about the migrations of tables.
@@ -35,36 +35,25 @@ func lockState(tx *txn.Tx) (*txscope.Attempt, *txState) {
 	return attempt, attempt.Tables.(*txState)
 }
 
-// readNote is what a put needs to know about an earlier read of its row.
-type readNote struct {
-	// unknown is set if the row may have fields that the reader lacks, and leased if it has a TTL or a lease.
-	unknown, leased bool
-}
-
-// noteRead records that the caller of the transaction has read a row.
-func noteRead(tx *txn.Tx, row model.Item, unknown bool) {
-	note := readNote{unknown: unknown, leased: row.Lease != 0}
-	if note == (readNote{}) || tx.Internal().ReadOnly {
+// noteUnknown makes a put of the row keep the fields that V lacks, even those that the catalog does not record.
+func noteUnknown(tx *txn.Tx, storeKey []byte) {
+	if tx.Internal().ReadOnly {
 		return
 	}
 	attempt, state := lockState(tx)
 	defer attempt.Mu.Unlock()
-	if state.notes == nil {
-		state.notes = map[string]readNote{}
+	if state.unknown == nil {
+		state.unknown = map[string]bool{}
 	}
-	// A reader with other fields may have read the row before.
-	note.unknown = note.unknown || state.notes[string(row.Key)].unknown
-	state.notes[string(row.Key)] = note
+	state.unknown[string(storeKey)] = true
 }
 
-func noteOf(tx *txn.Tx, storeKey []byte) readNote {
+func hasUnknown(tx *txn.Tx, storeKey []byte) bool {
 	attempt := tx.Internal()
 	attempt.Mu.Lock()
 	defer attempt.Mu.Unlock()
-	if state, ok := attempt.Tables.(*txState); ok {
-		return state.notes[string(storeKey)]
-	}
-	return readNote{}
+	state, ok := attempt.Tables.(*txState)
+	return ok && state.unknown[string(storeKey)]
 }
 
 // putMetadata writes a key that belongs to no single row.

@@ -32,11 +32,10 @@ type putOptions struct {
 //
 //  1. encodePut validates the key and the options, and encodes the value. The put then waits until no other
 //     goroutine of the transaction writes the table.
-//  2. putChecked refuses a put in a transaction that can't write, and one that would remove a TTL unnoticed.
-//  3. putEncoded registers the program's encoding in the table's catalog, or finds that it may not write the table.
+//  2. putEncoded registers the program's encoding in the table's catalog, or finds that it may not write the table.
 //     It then adds the stored fields that this program lacks. Bulk writes begin here.
-//  4. putAdmitted computes the changes of the index entries, checks the unique ones, and chooses the row's lease.
-//  5. writeRow adds the row and its entries to the transaction.
+//  3. putAdmitted computes the changes of the index entries, checks the unique ones, and chooses the row's lease.
+//  4. writeRow adds the row and its entries to the transaction.
 func (t *core) put(tx *txn.Tx, storeKey []byte, value any, opts PutOptions) error {
 	data, err := t.encodePut(storeKey, value, opts)
 	if err != nil {
@@ -44,7 +43,7 @@ func (t *core) put(tx *txn.Tx, storeKey []byte, value any, opts PutOptions) erro
 	}
 	options := putOptions{PutOptions: opts}
 	return tx.Internal().Write(t.name, func() error {
-		return t.putChecked(tx, storeKey, data, options)
+		return t.putEncoded(tx, storeKey, data, options)
 	})
 }
 
@@ -57,19 +56,11 @@ func (t *core) encodePut(storeKey []byte, value any, opts PutOptions) ([]byte, e
 	return t.encode(storeKey, value)
 }
 
-// putChecked is putEncoded in a caller's transaction, which may have read the row.
-func (t *core) putChecked(tx *txn.Tx, storeKey, data []byte, opts putOptions) error {
+// putEncoded is put for a row whose key and options are valid.
+func (t *core) putEncoded(tx *txn.Tx, storeKey, data []byte, opts putOptions) error {
 	if tx.Internal().ReadOnly {
 		return inTx{tx}.fail(txn.ErrReadOnly)
 	}
-	if err := t.checkTTLChosen(tx, storeKey, opts.PutOptions); err != nil {
-		return err
-	}
-	return t.putEncoded(tx, storeKey, data, opts)
-}
-
-// putEncoded is put for a row whose key and options are valid.
-func (t *core) putEncoded(tx *txn.Tx, storeKey, data []byte, opts putOptions) error {
 	c, err := t.registerPut(tx)
 	if errors.Is(err, errUnconverted) {
 		return t.replaceUnconvertible(tx, c, encodedRow{storeKey: storeKey, data: data}, opts, err)
@@ -91,6 +82,9 @@ func (t *core) putAdmitted(tx *txn.Tx, c catalog, storeKey, data []byte, opts pu
 		err = t.replan(tx, c, storeKey, changes, opts.create)
 	}
 	if err != nil {
+		return err
+	}
+	if err := t.checkTTLChosen(tx, storeKey, opts); err != nil {
 		return err
 	}
 	mark, err := t.planMark(tx, t.latestCatalog(tx, c), storeKey)
@@ -132,20 +126,18 @@ func (t *core) replan(tx *txn.Tx, c catalog, storeKey []byte, changes []entryCha
 	return err
 }
 
-// putRows puts rows that the transaction has not read, up to the first that is refused, and returns their number.
-func (t *core) putRows(tx *txn.Tx, rows []encodedRow) (int, error) {
-	if err := t.prefetchPuts(tx, rows); err != nil {
+// putRows puts rows up to the first that is refused, and returns their number.
+func (t *core) putRows(tx *txn.Tx, rows []encodedRow, opts PutOptions) (int, error) {
+	if err := t.prefetchPuts(tx, rows, opts); err != nil {
 		return 0, err
 	}
 	for i, row := range rows {
-		if err := model.ValidateKey(row.storeKey); err != nil {
-			return i, t.errorOfRow(row.storeKey, err)
-		}
-		if err := t.putEncoded(tx, row.storeKey, row.data, putOptions{}); err != nil {
+		put := func() error { return t.putEncoded(tx, row.storeKey, row.data, putOptions{PutOptions: opts}) }
+		if err := tx.Internal().Write(t.name, put); err != nil {
 			return i, err
 		}
 	}
-	return len(rows), nil
+	return len(rows), tx.Err()
 }
 
 // encode returns the bytes of a row.
@@ -287,7 +279,7 @@ func (t *core) create(tx *txn.Tx, storeKey []byte, value any, opts PutOptions) e
 		if err := cmp.Or(t.checkAbsent(tx, storeKey), invalid); err != nil {
 			return err
 		}
-		return t.putChecked(tx, storeKey, data, options)
+		return t.putEncoded(tx, storeKey, data, options)
 	})
 }
 

@@ -108,7 +108,9 @@ type entry struct {
 	// read is set once the key was read from the store. stored is the result, with ModRevision 0 for
 	// a missing key. It has no Key, and its Value only if cached is set.
 	read, cached bool
-	stored       model.Item
+	// unleased is set if a write of the key assumes that the stored item has no lease; see AssumeUnleased.
+	unleased bool
+	stored   model.Item
 	// previousRead is the entry that was read before this one. It, key and stored never change once the
 	// entry is read, so nested Updates can use them without a lock.
 	previousRead *entry

@@ -30,9 +30,10 @@ type finishedSteps struct {
 }
 
 type finishedWrite struct {
-	key   []byte
-	write write
-	swing swing
+	key      []byte
+	write    write
+	swing    swing
+	unleased bool
 }
 
 // earlyCommit is the outcome of an early commit. It is zero if there was none.
@@ -53,7 +54,7 @@ func (s *steps) noteFinished() {
 			writes = append(writes, finishedWrite{})
 			e.finishedAt = int32(len(writes))
 		}
-		writes[e.finishedAt-1] = finishedWrite{e.key, e.write, s.swings[e]}
+		writes[e.finishedAt-1] = finishedWrite{e.key, e.write, s.swings[e], e.unleased}
 	}
 	s.finished = finishedSteps{
 		writes: writes, appends: tx.appends, spans: tx.spans, streamReads: tx.streamReads, required: tx.required,
@@ -89,6 +90,7 @@ func (s *steps) copyFinished(to *Tx) {
 	for _, w := range f.writes {
 		e := to.buffer.entry(w.key)
 		e.write = w.write
+		e.unleased = w.unleased
 		if w.swing != (swing{}) {
 			to.steps.swings[e] = w.swing
 		}

@@ -94,7 +94,7 @@ func (s *service) newValue() string {
 }
 
 func (s *service) putRow(key accountKey, value string, ttl time.Duration) {
-	require.NoError(s.t, s.rows.On(s.store).PutWith(s.ctx, key, value, table.PutOptions{TTL: ttl}))
+	require.NoError(s.t, s.rows.On(s.store).PutWith(s.ctx, key, value, table.PutOptions{TTL: ttl, RemoveTTL: ttl == 0}))
 	s.set(key.String(), value, ttl)
 }
 

@@ -45,7 +45,7 @@ func (f *fixture) putRows(a accounts, ttl time.Duration, words string) kv.Revisi
 		var value string
 		_, err := fmt.Sscan(strings.NewReplacer("/", " ", "=", " ").Replace(word), &key.Tenant, &key.ID, &value)
 		require.NoError(f.t, err)
-		require.NoError(f.t, a.rows.On(f.store).PutWith(f.ctx, key, value, table.PutOptions{TTL: ttl}))
+		require.NoError(f.t, a.rows.On(f.store).PutWith(f.ctx, key, value, table.PutOptions{TTL: ttl, RemoveTTL: ttl == 0}))
 	}
 	return f.write("other=1")
 }

@@ -69,6 +69,9 @@ type Buffer interface {
 	// Cached returns the value of a key that the attempt has read and not written, if it has kept that.
 	// The caller must not modify the value.
 	Cached(key []byte) (value []byte, ok bool)
+	// AssumeUnleased reports whether a put of key detaches it from no lease. If the attempt can't tell without a read,
+	// the result is true, and the commit checks it. Where that check fails, the next attempt has the key in Leased.
+	AssumeUnleased(key []byte) bool
 	// BeginWrite waits until no other write to a table is in progress, or the context ends. A write consists of
 	// several calls, and two that overlap could both pass their checks. Other calls don't wait for it.
 	// If the other write has called this one, or waits for one that has, this one runs at once and sets Reentered.
@@ -93,7 +96,9 @@ type Attempt struct {
 	Level model.ReadLevel
 	// Restarts counts the earlier attempts that ended with ErrRestart.
 	Restarts int
-	Buffer   Buffer
+	// Leased has the keys that earlier attempts have wrongly assumed to have no lease. It is never modified.
+	Leased map[string]bool
+	Buffer Buffer
 	// Stepper is nil in Read.
 	Stepper Stepper
 	Reader  Reader

@@ -137,6 +137,9 @@ func (q *Queue) Begin(caller string, ticket Ticket, t *model.Txn, exists func(ke
 func (q *Queue) appendKeys(keys []uint64, t *model.Txn) []uint64 {
 	ops := t.Success
 	for i := 0; i < len(t.Compares) && !t.Compares[i].Interval && len(keys) < maxKeys; i++ {
+		if t.Compares[i].Target == model.TargetLease { // Puts that compare only this don't conflict.
+			continue
+		}
 		key := t.Compares[i].Key
 		for len(ops) > 0 && bytes.Compare(ops[0].Key, key) < 0 {
 			ops = ops[1:]

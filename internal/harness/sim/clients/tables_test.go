@@ -117,7 +117,7 @@ func (w *tables) write(a *actor, p people) {
 			case 3:
 				p.PutWith(tx, key, row, table.PutOptions{KeepTTL: true})
 			default:
-				p.Put(tx, key, row)
+				p.PutWith(tx, key, row, table.PutOptions{RemoveTTL: true})
 			}
 		}
 		return nil
