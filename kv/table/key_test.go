@@ -4,7 +4,9 @@ import (
 	"bytes"
 	"cmp"
 	"math"
+	"math/big"
 	"math/rand/v2"
+	"net/netip"
 	"testing"
 	"time"
 
@@ -155,6 +157,8 @@ func TestInvalidDeclarationsPanic(t *testing.T) {
 		`found "x y"`:           func() { Index(numbers, "x y", same) },
 		"found float64":         func() { New[struct{ F float64 }, int]("t") },
 		"found *int":            func() { Index(numbers, "p", func(string) *int { return nil }) },
+		"As16() of a netip":     func() { Index(New[int, int]("t"), "i", func(int) (a netip.Addr) { return a }) },
+		"number of cents":       func() { Index(New[int, int]("t"), "i", func(int) *big.Rat { return nil }) },
 		"only exported fields":  func() { New[struct{ n int }, int]("t") },
 		"only those are stored": func() { New[string, *struct{ n int }]("t") },
 		"declared twice":        func() { Index(numbers, "taken", same) },

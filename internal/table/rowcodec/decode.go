@@ -228,7 +228,7 @@ func (d *decoder) custom(p *plan, v reflect.Value) (err error) {
 		if d.former(p, v) {
 			return nil
 		}
-		return err
+		return p.withMissingMethod(err)
 	}
 	detachCustom(p, v)
 	d.rest, err = msgpackscan.Skip(d.rest) // A method may leave a part of its value unread.

@@ -20,8 +20,10 @@
 // `table:"store=value"` stores it without them or refuses it. Without a tag, it is refused, unless it is a float
 // that they round. That is stored without them if it can be read that way, and Marshal logs a warning.
 //
-// Any other zero value that its own methods can't store is written as null, or left out. Data that was written
-// before its type had marshaling methods is decoded without them.
+// A zero value that its own methods refuse or change is stored without them. Data that was written before its type had
+// marshaling methods is decoded without them.
+//
+// A protobuf message is refused if it has content in fields that are not stored.
 //
 // Unmarshaling methods do their own range checks. Unknown fields are kept for them only if they write a struct
 // as a map, or the elements of a slice or map in the default way.

@@ -26,6 +26,8 @@ func compareDynamic(outer *plan, written, read reflect.Value) error {
 	p := outer.held(written.Type())
 	written = copyOf(written)
 	switch {
+	case p.isBareZero(written, read):
+		return nil
 	case p.loses(written):
 		if !read.IsValid() || !sameScalar(written, read) {
 			return changesScalar(p.typ)

@@ -79,10 +79,7 @@ func (e *encoder) value(p *plan, v reflect.Value) error {
 	case formTime:
 		return e.lib.EncodeTime(*timeIn(v))
 	case formCustom:
-		if e.attempt != byMethods && !e.inInterface && p.needsNull(v) {
-			return e.lib.EncodeNil()
-		}
-		return e.bareOrCustom(p, v, v)
+		return e.bareOrCustom(p, p, v, v)
 	}
 	if nilable(p.typ) && v.IsNil() {
 		return e.lib.EncodeNil()
@@ -138,11 +135,22 @@ func (e *encoder) container(p *plan, v reflect.Value) (err error) {
 	return err
 }
 
-// bareOrCustom writes v bare if it must. Otherwise it calls the method of receiver, which is v or its address.
-func (e *encoder) bareOrCustom(p *plan, v, receiver reflect.Value) error {
-	if data := p.bareEncoding(v, e.attempt, e.inInterface); data != nil {
+// bareOrCustom writes v without its methods if it must. Otherwise it calls the method of receiver, which is v or its
+// address, and has the plan place.
+func (e *encoder) bareOrCustom(p, place *plan, v, receiver reflect.Value) error {
+	if e.attempt == byMethods {
+		return e.custom(receiver)
+	}
+	data := p.zeroEncoding(v, place, e.inInterface)
+	if data == nil {
+		data = p.bareEncoding(v, e.attempt, e.inInterface)
+	}
+	switch {
+	case data != nil:
 		e.out.Write(data)
 		return nil
+	case p.isOnlyRead():
+		return e.value(p.withoutMethods(), v)
 	}
 	return e.custom(receiver)
 }
@@ -164,7 +172,7 @@ func (e *encoder) custom(v reflect.Value) (err error) {
 
 func (e *encoder) pointer(p *plan, v reflect.Value) error {
 	if p.elem.form == formCustom {
-		return e.bareOrCustom(p.elem, v.Elem(), v)
+		return e.bareOrCustom(p.elem, p, v.Elem(), v)
 	}
 	// An interface keeps no pointers, so a pointer to nil has the content nil there.
 	if e.inInterface || !nilable(p.elem.typ) || !v.Elem().IsNil() {

@@ -1,7 +1,9 @@
 package rowcodec
 
 import (
+	"errors"
 	"fmt"
+	"reflect"
 	"strings"
 )
 
@@ -47,6 +49,44 @@ func shortPath(path string) string {
 func (f format) remedy() string {
 	return fmt.Sprintf("use a concrete type that has exported fields with distinct names, "+
 		"or its own MarshalText and UnmarshalText methods, or tag the field `%s:\"-\"`", f)
+}
+
+var errOneWay = errors.New("has only one of a pair of marshaling methods")
+
+// inverses has the name of each method's inverse.
+var inverses = map[*method]string{
+	customEncode: "DecodeMsgpack", customDecode: "EncodeMsgpack",
+	marshalMsgpack: "UnmarshalMsgpack", unmarshalMsgpack: "MarshalMsgpack",
+	marshalBinary: "UnmarshalBinary", unmarshalBinary: "MarshalBinary",
+	marshalText: "UnmarshalText", unmarshalText: "MarshalText",
+	marshalJSON: "UnmarshalJSON", unmarshalJSON: "MarshalJSON",
+	marshalJSONTo: "UnmarshalJSONFrom", unmarshalJSONFrom: "MarshalJSONTo",
+}
+
+// missingMethod returns the name of the method that p's type lacks, if it has only a marshaling method, or if it is no
+// string and has only UnmarshalText or UnmarshalBinary. Other unmarshaling methods may read the default encoding.
+func (p *plan) missingMethod() string {
+	marshal := p.format.marshaler(p.typ)
+	unmarshal := p.format.unmarshaler(p.typ)
+	readsText := unmarshal == unmarshalText || unmarshal == unmarshalBinary
+	switch {
+	case p.form != formCustom:
+	case unmarshal == nil:
+		return inverses[marshal]
+	case marshal == nil && readsText && p.typ.Kind() != reflect.String:
+		return inverses[unmarshal]
+	}
+	return ""
+}
+
+// withMissingMethod adds the remedy to an error of decoding a value of p's type, if a method is missing.
+func (p *plan) withMissingMethod(err error) error {
+	p = p.indirect()
+	missing := p.missingMethod()
+	if missing == "" {
+		return err
+	}
+	return fmt.Errorf("%v %w; add the method %s (%w)", p.typ, errOneWay, missing, err)
 }
 
 func doesNotFit(value any, p *plan) error {

@@ -13,27 +13,9 @@ type attempt uint8
 const (
 	// byMethods calls the methods of every value.
 	byMethods attempt = iota
-	// exact writes null where needsNull says so, which every release decodes as the zero value, and writes a scalar
-	// bare if its methods would lose it.
+	// exact writes a zero value or a scalar without its methods, if they would lose it.
 	exact
 )
-
-// null returns the encoding of nil.
-func (f format) null() string {
-	if f == jsonFormat {
-		return "null"
-	}
-	return "\xc0"
-}
-
-// needsNull reports whether v is a zero value that its own methods can't store, such as the date 0000-00-00.
-func (p *plan) needsNull(v reflect.Value) bool {
-	if p.form != formCustom || !v.IsZero() || p.format.marshaler(p.typ) == nil {
-		return false
-	}
-	_, err := p.marshal(v)
-	return err != nil
-}
 
 // marshalAgain is the second attempt at a value. It returns refusal if it finds no encoding.
 func (p *plan) marshalAgain(v reflect.Value, refusal error) (data []byte, err error) {
@@ -47,7 +29,7 @@ func (p *plan) marshalAgain(v reflect.Value, refusal error) (data []byte, err er
 		return nil, refusal
 	}
 	if j.wroteBare {
-		// A bare number can be a former encoding, which readBack does not accept. Release 0.5 reads it.
+		// A bare value can be a former encoding or the mark of a zero, which readBack does not accept.
 		read := p.zero()
 		if _, err := p.decode(data, read); err != nil {
 			return nil, refusal
@@ -70,8 +52,16 @@ type jsonEncoder struct {
 	wroteBare   bool
 }
 
-func (j *jsonEncoder) needsNull(p *plan, v reflect.Value) bool {
-	return !j.inInterface && p.needsNull(v)
+// zero returns what stands for v or its target, if that is a zero value which its methods can't store.
+func (j *jsonEncoder) zero(p *plan, v reflect.Value) []byte {
+	target := p
+	if p.form == formPointer && !v.IsNil() {
+		target = p.elem
+		v = v.Elem()
+	}
+	data := target.zeroEncoding(v, p, j.inInterface)
+	j.wroteBare = j.wroteBare || (data != nil && string(data) != jsonFormat.null())
+	return data
 }
 
 func (j *jsonEncoder) value(p *plan, v reflect.Value, depth int) (_ json.RawMessage, err error) {
@@ -79,17 +69,20 @@ func (j *jsonEncoder) value(p *plan, v reflect.Value, depth int) (_ json.RawMess
 		j.wroteBare = true
 		return data, nil
 	}
+	if data := j.zero(p, v); data != nil {
+		return data, nil
+	}
 	switch {
 	case depth == 0:
 		return nil, errTooDeep
-	case j.needsNull(p, v):
-		return json.Marshal(nil)
 	case p.traits&(hasDoubt|hasInterface) == 0, nilable(p.typ) && v.IsNil():
-	case p.form == formInterface && p.holdsScalar(v, (*plan).changes):
+	case p.form == formInterface && (p.holdsScalar(v, (*plan).changes) || failsByMethod(v)):
 		outer := j.inInterface
 		j.inInterface = true
 		defer func() { j.inInterface = outer }()
 		return j.value(p.held(v.Elem().Type()), copyOf(v.Elem()), depth-1)
+	case p.isOnlyRead():
+		return j.value(p.withoutMethods(), v, depth)
 	case p.form == formPointer:
 		return j.value(p.elem, v.Elem(), depth-1)
 	case p.form == formStruct:
@@ -103,17 +96,39 @@ func (j *jsonEncoder) value(p *plan, v reflect.Value, depth int) (_ json.RawMess
 		}
 		return json.Marshal(parts)
 	case p.form == formMap:
-		parts := reflect.MakeMap(reflect.MapOf(p.key.typ, rawJSONType))
-		for key, elem := range v.Seq2() {
-			part, err := j.value(p.elem, copyOf(elem), depth-1)
-			if err != nil {
-				return nil, err
-			}
-			parts.SetMapIndex(key, reflect.ValueOf(part))
-		}
-		return callJSONMarshal(copyOf(parts))
+		return j.pairs(p, v, depth-1)
 	}
 	return callJSONMarshal(v)
+}
+
+// failsByMethod reports whether a marshaling method may fail on v, as on a zero value in it.
+func failsByMethod(v reflect.Value) bool {
+	_, err := callJSONMarshal(v)
+	return err != nil && err != errCycle
+}
+
+func (j *jsonEncoder) pairs(p *plan, v reflect.Value, depth int) (json.RawMessage, error) {
+	parts := reflect.MakeMap(reflect.MapOf(p.key.typ, rawJSONType))
+	var zero *node
+	for key, elem := range v.Seq2() {
+		part, err := j.value(p.elem, copyOf(elem), depth)
+		switch {
+		case err != nil:
+			return nil, err
+		case j.inInterface || !p.key.refusesZeroKey(key):
+			parts.SetMapIndex(key, reflect.ValueOf(part))
+		default:
+			zero = &node{key: []byte(`"` + p.key.zeroKey() + `"`), raw: part}
+		}
+	}
+	data, err := callJSONMarshal(copyOf(parts))
+	if err != nil || zero == nil {
+		return data, err
+	}
+	j.wroteBare = true
+	object := jsonFormat.parse(data)
+	object.children = append(object.children, zero)
+	return jsonFormat.write(object), nil
 }
 
 // object leaves fields out instead of writing null, because UnmarshalJSON may refuse null too.
@@ -121,7 +136,7 @@ func (j *jsonEncoder) object(p *plan, v reflect.Value, depth int) (json.RawMessa
 	object := &node{shape: shapeMap}
 	for _, f := range p.fields {
 		value := f.of(v)
-		if !value.IsValid() || j.needsNull(f.plan, value) || (f.omitEmpty && value.IsZero()) {
+		if !value.IsValid() || (!j.inInterface && f.plan.refusesZero(value)) || (f.omitEmpty && value.IsZero()) {
 			continue
 		}
 		part, err := j.value(f.plan, value, depth)

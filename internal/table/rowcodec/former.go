@@ -89,6 +89,10 @@ func (d *decoder) former(p *plan, v reflect.Value) bool {
 	data := d.rest
 	plain := p.formerPlan()
 	v.SetZero()
+	if p.isZeroMark(data) {
+		d.rest = data[1:]
+		return true
+	}
 	return plain != nil && d.plain(plain, v) == nil && p.isFormer(data, v)
 }
 
@@ -104,7 +108,7 @@ func decodeFormerJSON(p *plan, n *node, v reflect.Value, depth int) bool {
 	}
 	plain := p.formerPlan()
 	v.SetZero()
-	return plain != nil && decodeJSONParts(plain, n, v, depth) && p.isFormer(data, v)
+	return p.isZeroMark(data) || (plain != nil && decodeJSONParts(plain, n, v, depth) && p.isFormer(data, v))
 }
 
 // decodeJSONParts decodes into a zero value without calling a method of its own type.
@@ -179,6 +183,9 @@ func (p *plan) decodeKey(n *node) (key reflect.Value, ok bool) {
 	set := setPlan.zero()
 	if decodeCurrentJSON(setPlan, []byte("{"+string(n.key)+":true}"), set) == nil {
 		return set.MapKeys()[0], true
+	}
+	if n.name == p.zeroKey() {
+		return key, p.hasMethods()
 	}
 	number := []byte(n.name)
 	if (!key.CanInt() && !key.CanUint()) || !json.Valid(number) || jsonFormat.tokenOf(number).Kind != msgpackscan.Int {

@@ -130,7 +130,10 @@ func blameData(p *plan, data []byte, depth int, decode func(*plan, []byte) error
 	_, inner := visitParts(p.indirect(), bytes.TrimSpace(data), func(p *plan, part []byte) error {
 		return blameData(p, part, depth-1, decode)
 	})
-	return cmp.Or(inner, err)
+	if keys := p.indirect().key; inner == nil && keys != nil && keys.missingMethod() != "" {
+		return keys.withMissingMethod(err)
+	}
+	return cmp.Or(inner, p.withMissingMethod(err))
 }
 
 // checkFit finds what encoding/json drops without an error: the end of an array, and digits of a number.

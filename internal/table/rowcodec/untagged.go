@@ -33,6 +33,8 @@ type untaggedError struct {
 	fields []string
 	// cause is the error of the unmarshaling method, or nil.
 	cause error
+	// missing is the result of missingMethod.
+	missing string
 }
 
 func (e *untaggedError) Error() string {
@@ -41,6 +43,9 @@ func (e *untaggedError) Error() string {
 	problem := fmt.Sprintf("this %v does not come back equal through its marshaling methods", e.typ)
 	if e.cause != nil {
 		problem += ", which can't read what they write for it"
+	}
+	if e.missing != "" {
+		problem += " (add the method " + e.missing + ")"
 	}
 	if len(e.fields) == 0 {
 		return problem + "; pass a value that does, or keep it in a struct's field with the tag " + choices
@@ -68,6 +73,9 @@ func (p *plan) checkUntagged(v reflect.Value, refused bool) (err error) {
 }
 
 func (p *plan) checkScalar(v reflect.Value, path []string) error {
+	if v.IsZero() {
+		return nil // It is stored without its methods if it must.
+	}
 	// A number in an interface needs no unmarshaling method, so a failure to read it back shows no change.
 	if v.Kind() != reflect.String && (!p.changes(v) || !p.mustComeBack(v)) {
 		return nil
@@ -78,11 +86,8 @@ func (p *plan) checkScalar(v reflect.Value, path []string) error {
 	}
 	read := p.zero()
 	_, err := p.decode(data, read)
-	switch {
-	case err == nil && p.equalScalars(v, read):
+	if err == nil && p.equalScalars(v, read) {
 		return nil
-	case err != nil && v.IsZero():
-		return nil // It is stored as null; see needsNull.
 	}
-	return &untaggedError{typ: p.typ, fields: slices.Clone(path), cause: err}
+	return &untaggedError{typ: p.typ, fields: slices.Clone(path), cause: err, missing: p.missingMethod()}
 }

@@ -43,7 +43,7 @@ func TestAnUntaggedStringThatItsMethodsChangeIsRefused(t *testing.T) {
 			boxed(token(s)), boxed(card(s)), boxed(checkedCard(s)), boxed(Redacted(s)), boxed(password(s)),
 			boxed(digested(s)), boxed(slowHash(s)), boxed(encrypted(s)), boxed(salted(s)), boxed(lower(s)),
 			boxed(email(s)), boxed(lowerOut(s)), boxed(lowerIn(s)), boxed(shouted(s)), boxed(labeled(s)),
-			boxed(state(s)), boxed(severity(s)), boxed(token("")), boxed(state("")),
+			boxed(state(s)), boxed(severity(s)),
 
 			boxed(new(card(s))), boxed([]card{"", s}), boxed([1]card{s}), boxed(boxed(card(s))), boxed(bearer{s}),
 			boxed(map[card]int{s: 1}), boxed(map[string]lowerOut{s: s}), boxed(map[lower]int{s: 1, "secret 4111": 2}),
