@@ -56,6 +56,7 @@ type rowCodec interface {
 	KeepsNoAddress() bool
 	Class() string
 	Kinds() []rowcodec.FieldKind
+	Records() rowcodec.Recorded
 }
 
 // msgpackCodec is the name of the default codec in the catalog.
@@ -129,3 +130,5 @@ func (customCodec) KeepsNoAddress() bool { return false }
 func (customCodec) Class() string { return "" }
 
 func (customCodec) Kinds() []rowcodec.FieldKind { return nil }
+
+func (customCodec) Records() rowcodec.Recorded { return nil }

@@ -4,6 +4,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/ledgerkv/ledgerkv/internal/table/rowcodec"
 	"github.com/ledgerkv/ledgerkv/internal/table/tablecatalog"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/txn"
@@ -18,11 +19,15 @@ import (
 func (t *core) lacksFields(c catalog) bool {
 	own := t.fields()
 	for path, kinds := range c.Fields {
-		if !tablecatalog.IsRecord(path) && own.Lacks(path, kinds) {
+		if describesFields(path) && own.Lacks(path, kinds) {
 			return true
 		}
 	}
 	return false
+}
+
+func describesFields(path string) bool {
+	return !tablecatalog.IsRecord(path) || rowcodec.IsRecord(path)
 }
 
 // withStoredFields returns the bytes that a put stores: data, and the fields of the live row that V lacks.
@@ -62,7 +67,7 @@ func (t *core) forgetErased(tx *txn.Tx) error {
 	fields := maps.Clone(c.Fields)
 	for path, kinds := range c.Fields {
 		erased := own[path] == nil || own.Lacks(path, kinds)
-		if !tablecatalog.IsRecord(path) && erased {
+		if describesFields(path) && erased {
 			fields[path] = append([]string{}, own[path]...) // The path stays, to show that a version has had it.
 		}
 	}

@@ -22,6 +22,11 @@ const unknownKind = "unknown"
 // details to Prepare, because a put that replaces a row must work in a full store. In any other, they may be new fields
 // of a type with marshaling methods, which the puts of other versions have to keep.
 func (t *core) needsAdmission(c catalog) bool {
+	for record, paths := range t.codec.Records() { // A record that release 0.12 has not begun is left to Prepare too.
+		if len(c.Fields[record]) > 0 && rowcodec.Recorded(c.Fields).Lacks(record, paths) {
+			return true
+		}
+	}
 	isNew := c.Encoding.Codec == "" && len(c.Indexes) == 0
 	hasDetails := len(c.Fields["()"]) > 0 // Every release since 0.6 records this detail of the whole row.
 	return isNew || slices.ContainsFunc(t.kinds(), func(f rowcodec.FieldKind) bool {
@@ -35,7 +40,9 @@ func (t *core) admitKinds(tx *txn.Tx, c catalog) (catalog, error) {
 	changed, unrecorded := t.unlistedKinds(c)
 	if len(changed)+len(unrecorded) == 0 {
 		c, differs := c.WithVersion(t.version().Version)
-		if differs {
+		fields, adds := rowcodec.Recorded(c.Fields).With(t.codec.Records())
+		c.Fields = fields
+		if differs || adds {
 			t.writeCatalog(tx, c)
 		}
 		return c, nil
@@ -54,6 +61,7 @@ func (t *core) admitKinds(tx *txn.Tx, c catalog) (catalog, error) {
 	}
 	c, _ = t.latestCatalog(tx, c).WithVersion(t.version().Version)
 	c.Fields = withKinds(c.Fields, slices.Concat(t.kinds(), unknown))
+	c.Fields, _ = rowcodec.Recorded(c.Fields).With(t.codec.Records())
 	t.writeCatalog(tx, c)
 	return c, nil
 }

@@ -362,7 +362,7 @@ func (t *core) changed(c catalog, m migration, item model.Item) ([]byte, error) 
 		return nil, t.errorOfRow(item.Key, err)
 	}
 	data, err := t.encode(item.Key, row.value)
-	if err != nil || !row.unknown {
+	if err != nil || (!row.unknown && !t.lacksFields(c)) {
 		return data, err
 	}
 	return t.keepUnknown(c, item, data)

@@ -25,6 +25,7 @@
 //
 // A protobuf message is refused if it has content in fields that are not stored.
 //
-// Unmarshaling methods do their own range checks. Unknown fields are kept for them only if they write a struct
-// as a map, or the elements of a slice or map in the default way.
+// Unmarshaling methods do their own range checks. Unknown fields are kept for them if they write a struct as a map,
+// or the elements of a slice or map in the default way, also as JSON or MessagePack in a string. Otherwise KeepUnknown
+// keeps an unchanged value and refuses a changed one, if the catalog's records show that its type lacks a field.
 package rowcodec

@@ -23,8 +23,16 @@ func (r Recorded) mayBeMap(name string) bool {
 	return false
 }
 
+// mayBePointer reports whether a program has written a field of this name as a pointer, in the element of a list.
+func (r Recorded) mayBePointer(name string) bool {
+	return slices.ContainsFunc(r[pointersRecord], func(path string) bool { return strings.HasSuffix(path, "."+name) })
+}
+
 // holdsValue reports whether the field n, whose Go type is not known, is anything but an empty or zero value.
 func (f format) holdsValue(n *node, recorded Recorded) bool {
+	if n.hasValue || (string(n.raw) != f.null() && recorded.mayBePointer(n.name)) {
+		return true
+	}
 	switch n.shape {
 	case shapeList:
 		return len(n.children) > 0

@@ -9,6 +9,11 @@ import (
 // by r does not have.
 func (r Recorded) Lacks(path string, kinds []string) bool {
 	switch {
+	case IsRecord(path):
+		return slices.ContainsFunc(kinds, func(field string) bool {
+			_, has := slices.BinarySearch(r[path], field)
+			return !has
+		})
 	case path == restPath, strings.HasSuffix(path, "()"):
 		// The fields beyond maxKinds, and those of a recursive type's repetition, have no paths of their own.
 		return slices.ContainsFunc(kinds, func(kind string) bool {

@@ -29,6 +29,8 @@ type node struct {
 	name string
 	// inlined is set for a map whose keys are stored in its parent.
 	inlined bool
+	// hasValue is set if it stands for content that is not empty, whatever raw says.
+	hasValue bool
 	// sum caches hash.
 	sum uint64
 }

@@ -17,11 +17,15 @@ var errInterned = errors.New("the row has fields that this program lacks, with i
 	"resolve; declare those fields, or rewrite the row without the intern option")
 
 // KeepUnknown returns updated, a result of Marshal, plus the fields of stored that T lacks. The result decodes as
-// updated does. It is updated itself if there are no such fields, or if stored is malformed.
+// updated does. It is updated itself if there are no such fields, or if stored is malformed. KeepUnknown fails if it
+// can't keep a field.
 func (c *Codec) KeepUnknown(stored, updated []byte, recorded Recorded) ([]byte, error) {
 	p := c.plan()
-	if c.format == jsonFormat && (!json.Valid(stored) || findUnknownJSON(p, bytes.TrimSpace(stored)) == nil) {
-		return updated, nil
+	m := merger{recorded: recorded, lacking: c.survey().lackingTypes(recorded)}
+	if c.format == jsonFormat {
+		if !json.Valid(stored) || (!c.survey().mayLack(recorded) && findUnknownJSON(p, bytes.TrimSpace(stored)) == nil) {
+			return updated, nil
+		}
 	}
 	storedTree, knownTree := p.storedTrees(stored)
 	if storedTree == nil {
@@ -31,7 +35,6 @@ func (c *Codec) KeepUnknown(stored, updated []byte, recorded Recorded) ([]byte, 
 	if err != nil {
 		return nil, err
 	}
-	m := merger{recorded: recorded}
 	kept := m.merge(p, storedTree, knownTree, result)
 	if m.err != nil {
 		return nil, m.err
@@ -121,6 +124,10 @@ func (p *plan) tree(data []byte, v reflect.Value) (_ *node, err error) {
 // merger copies unknown fields from one tree to another.
 type merger struct {
 	recorded Recorded
+	// lacking is the result of survey.lackingTypes.
+	lacking map[reflect.Type]string
+	// dropped counts the sealed values whose unknown fields, if they have any, could not be merged.
+	dropped int
 	// err is set if a field would be lost or misplaced.
 	err error
 	// copied has the unknown fields that were copied, except for second names of known ones.
@@ -136,11 +143,16 @@ func (m *merger) merge(p *plan, stored, known, updated *node) (kept bool) {
 				"as_array; declare it as the program that wrote the row does", p.typ)
 		}
 	}
-	if stored == nil || stored.shape != updated.shape || stored.shape == shapeScalar {
-		return false
-	}
 	if known == nil {
 		known = stored
+	}
+	switch null := p.format.null(); {
+	case stored == nil, string(stored.raw) == null, nilable(p.typ) && string(updated.raw) == null:
+		return false
+	case p.indirect().isSealed():
+		return m.mergeSealed(p.indirect(), stored, known, updated)
+	case stored.shape != updated.shape, stored.shape == shapeScalar:
+		return false
 	}
 	p = p.indirect()
 	switch {
@@ -148,10 +160,6 @@ func (m *merger) merge(p *plan, stored, known, updated *node) (kept bool) {
 		return m.mergeNested(p, stored, known, updated)
 	case p.form == formStruct && stored.shape == shapeMap:
 		return m.mergeStruct(p, stored, known, updated)
-	case p.isCustomStruct() && stored.shape == shapeMap:
-		return m.mergeCustom(p, stored, known, updated)
-	case p.isCustomContainer():
-		return m.mergeContainer(p, stored, known, updated)
 	case p.form == formStruct:
 		for i := range min(len(p.fields), len(stored.children), len(known.children), len(updated.children)) {
 			kept = m.merge(p.fields[i].plan, stored.children[i], known.children[i], updated.children[i]) || kept
@@ -174,7 +182,7 @@ func (m *merger) mergeList(p *plan, stored, known, updated *node) (kept bool) {
 		if from >= len(stored.children) {
 			continue
 		}
-		if hasUnknownValue(p.elem, stored.children[from], known.children[from], m.recorded) {
+		if m.hasUnknownValue(p.elem, stored.children[from], known.children[from]) {
 			m.err = fmt.Errorf("an element of a %v has values in fields that this program lacks, and may have been "+
 				"either changed or replaced; declare those fields, erase them with table.Convert, or identify the "+
 				"elements by a unique field that is named ID or tagged `table:\"id\"`", p.typ)
@@ -196,11 +204,11 @@ func hasUnknown(p *plan, stored, known *node) bool {
 }
 
 // hasUnknownValue reports whether stored has a field that p lacks, and that is not empty.
-func hasUnknownValue(p *plan, stored, known *node, recorded Recorded) bool {
-	m := merger{recorded: recorded}
-	kept := m.merge(p, stored, known, p.format.parse(p.format.write(known)))
-	holdsValue := func(n *node) bool { return p.format.holdsValue(n, recorded) }
-	return m.err != nil || (kept && slices.ContainsFunc(m.copied, holdsValue))
+func (m *merger) hasUnknownValue(p *plan, stored, known *node) bool {
+	trial := merger{recorded: m.recorded, lacking: m.lacking}
+	kept := trial.merge(p, stored, known, p.format.parse(p.format.write(known)))
+	holdsValue := func(n *node) bool { return p.format.holdsValue(n, m.recorded) }
+	return trial.err != nil || (kept && slices.ContainsFunc(trial.copied, holdsValue))
 }
 
 func (m *merger) mergeStruct(p *plan, stored, known, updated *node) (kept bool) {
@@ -235,8 +243,7 @@ func (m *merger) mergeStruct(p *plan, stored, known, updated *node) (kept bool) 
 		if old == nil || updatedFields[f] != nil || !allocated(p, f, updatedFields) {
 			continue
 		}
-		empty := &node{shape: shapeMap, key: old.key}
-		if f.plan.form == formStruct && m.merge(f.plan, old, new(node), empty) {
+		if empty := m.mergeOmitted(f.plan, old); empty != nil {
 			// The struct is omitted because its known fields are empty.
 			updated.children = append(updated.children, empty)
 			kept = true
@@ -252,6 +259,27 @@ func (m *merger) mergeStruct(p *plan, stored, known, updated *node) (kept bool) 
 	}
 	updated.children = slices.Concat(unknown, updated.children)
 	return kept || len(unknown) > 0
+}
+
+// mergeOmitted returns a zero struct with the unknown fields of stored, or nil if there are none.
+func (m *merger) mergeOmitted(p *plan, stored *node) *node {
+	zero := &node{shape: shapeMap}
+	known := new(node)
+	switch {
+	case p.isCustomStruct() && m.lacking[p.typ] != "":
+		data := storedForm(p, p.zero())
+		if data == nil {
+			return nil
+		}
+		zero = p.format.parse(data)
+	case p.form != formStruct:
+		return nil
+	}
+	zero.key = stored.key
+	if !m.merge(p, stored, known, zero) {
+		return nil
+	}
+	return zero
 }
 
 // useFirstName writes f under the name of old, even if it is empty. Otherwise a kept field that has its second name
@@ -299,7 +327,13 @@ func (m *merger) mergeCustom(p *plan, stored, known, updated *node) (kept bool) 
 	}
 	m.copied = append(m.copied, unknown...)
 	merged.children = slices.Concat(unknown, merged.children)
-	if (!kept && len(unknown) == 0) || !p.decodeAlike(original, p.format.write(merged)) {
+	return (kept || len(unknown) > 0) && m.adopt(p, updated, merged)
+}
+
+// adopt gives updated the children of merged, and reports whether it did, unless the methods of p read that differently.
+func (m *merger) adopt(p *plan, updated, merged *node) bool {
+	if !p.decodeAlike(p.format.write(updated), p.format.write(merged)) {
+		m.dropped++
 		return false
 	}
 	updated.children = merged.children
@@ -351,16 +385,14 @@ func (m *merger) mergeContainer(p *plan, stored, known, updated *node) (kept boo
 	if slices.ContainsFunc(known.children, func(n *node) bool { return hasUnknown(p.elem, n, n) }) {
 		return false // The methods use names of their own.
 	}
-	original := p.format.write(updated)
-	merged := p.format.parse(original)
-	if !m.merge(&plain, stored, aligned, merged) || !p.decodeAlike(original, p.format.write(merged)) {
-		return false
-	}
-	updated.children = merged.children
-	return true
+	merged := p.format.parse(p.format.write(updated))
+	return m.merge(&plain, stored, aligned, merged) && m.adopt(p, updated, merged)
 }
 
 func (p *plan) decodeAlike(a, b []byte) bool {
+	if outer := p.enclosing; outer != nil {
+		return outer.decodeAlike(outer.enclose(a), outer.enclose(b))
+	}
 	first := p.zero()
 	second := p.zero()
 	_, errA := p.decode(a, first)
