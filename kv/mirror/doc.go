@@ -17,6 +17,6 @@
 // store's newest revision. While the store is unreachable, reads use the last snapshot, and
 // [Mirror.Stale] reports whether that snapshot may be too old.
 //
-// The whole range is held in memory, in decoded form. All readers share the decoded keys and
-// values, so don't modify them.
+// The whole range is held in memory. No reader can change what another gets: a key or value with maps,
+// slices or pointers is decoded again for each read.
 package mirror

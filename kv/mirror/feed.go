@@ -43,24 +43,26 @@ type feedBatch struct {
 }
 
 // openFeed watches the changes after a revision.
-func openFeed(ctx context.Context, db model.DB, opts Options, after model.Revision, polls <-chan struct{}) *feed {
+func (m *core) openFeed(after model.Revision) *feed {
 	f := &feed{batches: make(chan feedBatch, feedBatches)}
 	f.applied.Store(uint64(after))
-	ctx, f.cancel = context.WithCancel(ctx)
+	ctx, cancel := context.WithCancel(m.life)
+	f.cancel = cancel
+	opts := m.opts
 	watch := model.WatchOptions{Prefix: opts.Prefix, From: opts.From, To: opts.To, Revision: after + 1, Progress: true}
-	f.running.Go(func() {
-		for batch, err := range db.Watch(ctx, watch) {
+	m.spawn(&f.running, func() {
+		for batch, err := range m.db.Watch(ctx, watch) {
 			if !f.send(ctx, feedBatch{batch, err}) || err != nil {
 				return
 			}
 		}
 		f.send(ctx, feedBatch{err: errors.New("the watch ended without an error")})
 	})
-	f.running.Go(func() {
+	m.spawn(&f.running, func() {
 		for {
 			select {
-			case <-polls:
-				f.poll(ctx, db, watch)
+			case <-m.polls:
+				f.poll(ctx, m.db, watch)
 			case <-ctx.Done():
 				return
 			}

@@ -3,6 +3,7 @@ package table
 import (
 	"context"
 	"iter"
+	"sync"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/kv/mirror"
@@ -155,7 +156,7 @@ func (t *core) decodeEvent(db model.DB, e *watchedEvent) (row decoded, previous 
 
 // Mirror returns an in-memory copy of the table's rows. The copy is kept up to date until ctx ends,
 // the mirror is closed, or a permanent error occurs. Mirror does not block: the first read of the
-// copy waits until the rows are loaded.
+// copy waits until the rows are loaded. Each reader gets a row of its own, which it may modify.
 func (t *Table[K, V]) Mirror(ctx context.Context, db model.DB) *mirror.Mirror[K, V] {
 	rows := &mirroredRows{table: t.core, db: db}
 	return mirror.NewTyped(ctx, db, mirror.Options{Prefix: []byte(t.core.rows)}, mirror.Codec[K, V]{
@@ -164,38 +165,43 @@ func (t *Table[K, V]) Mirror(ctx context.Context, db model.DB) *mirror.Mirror[K,
 			row, err := typedRow[K, V](t.core, rows.decode(item))
 			return row.Key, row.Value, err
 		},
-		Deadlines: rows.deadlines,
+		Deadlines:  rows.deadlines,
+		Concurrent: true,
 	})
 }
 
-// mirroredRows belongs to a mirror's goroutine, which calls deadlines for some rows, and then decode for each.
+// mirroredRows serves a mirror, whose goroutine calls deadlines for some rows, and then decode for each. Its readers
+// call decode too.
 type mirroredRows struct {
 	table *core
 	db    model.DB
-	// migrated has the rows of the last call of deadlines, or nothing if they need no migration.
-	migrated map[rowVersion]lateRow
+	// failed has a lateRow by its rowVersion for each row of the last call of deadlines whose migration has failed.
+	failed sync.Map
 }
 
-// deadlines also migrates the rows. One that a migration deletes gets a deadline in the past.
+// deadlines also migrates the rows, in place, so that each is migrated only once. One that a migration deletes gets a
+// deadline in the past.
 func (m *mirroredRows) deadlines(ctx context.Context, rows []model.Item) ([]time.Time, error) {
 	deadlines, err := m.table.watchedDeadlines(ctx, m.db, rows)
 	if err != nil {
 		return nil, err
 	}
 	migrated, err := m.table.history(ctx, m.db).mirrored(rows)
-	m.migrated = make(map[rowVersion]lateRow, len(migrated))
+	m.failed.Clear()
 	for i, row := range migrated {
-		m.migrated[rowVersion{string(row.Key), row.ModRevision}] = row
+		rows[i].Value = row.Value
 		if row.deleted {
 			deadlines[i] = time.Unix(1, 0)
+		} else if row.err != nil {
+			m.failed.Store(rowVersion{string(row.Key), row.ModRevision}, row)
 		}
 	}
 	return deadlines, err
 }
 
 func (m *mirroredRows) decode(item model.Item) decoded {
-	if row, found := m.migrated[rowVersion{string(item.Key), item.ModRevision}]; found {
-		return m.table.decodeLate(row)
+	if row, found := m.failed.Load(rowVersion{string(item.Key), item.ModRevision}); found {
+		return m.table.decodeLate(row.(lateRow))
 	}
 	return m.table.checkRenamed(m.table.stores.of(m.db), item, m.table.decode(item))
 }

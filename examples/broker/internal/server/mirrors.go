@@ -30,6 +30,7 @@ func mirrorPrefix[V any](
 			value, err := decode(name, item)
 			return name, value, err
 		},
+		Shared: true, // Each request reads these values, and none modifies them.
 	})
 	b.loops.Go(func() {
 		defer m.Close()
