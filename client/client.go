@@ -36,6 +36,8 @@ type Client struct {
 	implicit *once.Implicit
 	// storeID is the rpc.Target.ID of Options.Group.
 	storeID atomic.Pointer[atomic.Uint64]
+	// tables has the work that the tables of this client share.
+	tables txscope.Memo
 }
 
 // connections is the part of a Client that all stores share.

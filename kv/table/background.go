@@ -2,9 +2,11 @@ package table
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"runtime/debug"
 	"sync"
+	"sync/atomic"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
@@ -16,9 +18,13 @@ type task struct {
 	mu sync.Mutex
 	// running is nil between runs.
 	running *taskRun
+	// tried is set once a run has begun, unless that has ended with a session, such as that of a request.
+	tried atomic.Bool
 }
 
 type taskRun struct {
+	// owner is the state of the Table and the DB that do the work.
+	owner *storeState
 	// done is closed once err is set.
 	done chan struct{}
 	err  error
@@ -26,14 +32,15 @@ type taskRun struct {
 
 // start begins a run unless one is in progress, and returns the run. That keeps the values of ctx, which a wrapper of
 // the store may need, but ends only with the work or the store. A host waits for it when it closes.
-func (t *task) start(ctx context.Context, db model.DB, work func(context.Context) error) *taskRun {
+func (t *task) start(ctx context.Context, db model.DB, owner *storeState, work func(context.Context) error) *taskRun {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.running != nil {
 		return t.running
 	}
-	run := &taskRun{done: make(chan struct{})}
+	run := &taskRun{owner: owner, done: make(chan struct{})}
 	t.running = run
+	t.tried.Store(true)
 	go func() {
 		defer t.end(run)
 		run.err = txscope.WhileOpen(context.WithoutCancel(ctx), db, work)
@@ -49,6 +56,9 @@ func (t *task) end(run *taskRun) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.running = nil
+	if errors.Is(run.err, model.ErrSessionEnded) {
+		t.tried.Store(false)
+	}
 	close(run.done)
 }
 
@@ -59,5 +69,16 @@ func (r *taskRun) wait(ctx context.Context) error {
 		return r.err
 	case <-ctx.Done():
 		return ctx.Err()
+	}
+}
+
+// isForeignFailure reports whether another owner's run has failed. The cause may be that one's function, wrapper or
+// session, so a caller has to try for itself.
+func (r *taskRun) isForeignFailure(own *storeState) bool {
+	select {
+	case <-r.done:
+		return r.err != nil && r.owner != own
+	default:
+		return false
 	}
 }

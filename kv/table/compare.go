@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync/atomic"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/txn"
 )
@@ -27,6 +28,9 @@ const (
 	maxComparing = 4
 )
 
+// comparing counts the comparisons that run in the background, by the name of their table.
+var comparing txscope.Memo
+
 // errNotComparable ends a comparison whose index the store no longer has, or has only in an uncommitted transaction.
 var errNotComparable = errors.New("table: the index has changed during its comparison")
 
@@ -34,11 +38,9 @@ var errNotComparable = errors.New("table: the index has changed during its compa
 type comparison struct {
 	// at is nil until the stored record has been read. It never passes a row that differs.
 	at atomic.Pointer[progress]
-	// differs is set while the rows that follow at have a mismatch.
-	differs atomic.Bool
 	// turn has an element while a batch is compared, so that concurrent callers share the work.
-	turn       chan struct{}
-	background task
+	turn   chan struct{}
+	shared *comparisonTurns
 }
 
 // comparer advances a comparison.
@@ -62,11 +64,25 @@ func (t *core) checkCompared(from source, x *index, r indexRecord) error {
 		return err
 	}
 	ctx, _ := from.store()
-	if err := c.advance(ctx, false); err != nil {
+	if err := c.await(ctx); err != nil {
 		return err
 	}
 	c.continueInBackground(ctx)
 	return nil
+}
+
+// await compares the rows that a call has to wait for.
+func (c *comparer) await(ctx context.Context) error {
+	if !c.mustAdvance(false) {
+		return nil
+	}
+	select {
+	case c.shared.awaiting <- struct{}{}:
+		defer func() { <-c.shared.awaiting }()
+		return c.advance(ctx, false)
+	case <-ctx.Done():
+		return ctx.Err()
+	}
 }
 
 // mustMark reports whether a write has to leave its row pending, as if it lacked the index. The entries of a changed
@@ -84,7 +100,10 @@ func (t *core) mustMark(tx *txn.Tx, x *index, r indexRecord) (bool, error) {
 
 // beginComparison returns nil if no rows remain to be compared, which it does itself in a small table.
 func (t *core) beginComparison(from source, x *index, r indexRecord) (*comparer, error) {
-	known := t.stateAt(from).comparisonOf(x, r)
+	known, err := t.comparisonOf(from, x, r)
+	if err != nil {
+		return nil, err
+	}
 	at := known.at.Load()
 	if at != nil && t.hasCompared(*at) {
 		return nil, nil
@@ -201,7 +220,7 @@ func (c *comparer) mustAdvance(all bool) bool {
 	case c.table.hasCompared(*at):
 		return false
 	default:
-		return all || at.Rows < awaitedRows || c.differs.Load()
+		return all || at.Rows < awaitedRows || int64(at.Rows) < c.shared.mismatch.Load()
 	}
 }
 
@@ -239,13 +258,12 @@ func (c *comparer) step(ctx context.Context, all bool) (before, after progress, 
 	}
 	after, err = c.table.compareBatch(from, c.index, c.keys(), before, size)
 	if errors.Is(err, ErrIndexMismatch) {
-		c.differs.Store(true)
+		c.shared.mismatch.Store(int64(after.Rows))
 	}
 	if err != nil {
 		return before, before, err
 	}
 	c.at.Store(&after)
-	c.differs.Store(false)
 	return before, after, nil
 }
 
@@ -274,11 +292,14 @@ func (t *core) currentRecord(from source, x *index, earlier indexRecord) (indexR
 // continueInBackground compares the remaining rows, unless the table has too many such runs. A later call begins
 // the run then, or after a failure. It also meets the mismatch that a run has found.
 func (c *comparer) continueInBackground(ctx context.Context) {
-	running := &c.table.comparing
-	if c.at.Load() == nil || !c.mustAdvance(true) || running.Load() >= maxComparing {
+	if c.at.Load() == nil || !c.mustAdvance(true) {
 		return
 	}
-	c.background.start(ctx, c.db, func(ctx context.Context) error {
+	running := txscope.Remember(&comparing, c.table.name, func() *atomic.Int32 { return new(atomic.Int32) })
+	if running.Load() >= maxComparing {
+		return
+	}
+	c.shared.background.start(ctx, c.db, nil, func(ctx context.Context) error {
 		defer running.Add(-1)
 		if running.Add(1) > maxComparing {
 			return nil

@@ -14,12 +14,25 @@ import (
 // awaitMigrations runs the pending migrations, or joins the run in progress, and waits until ctx is done. That run may
 // have begun before the caller's read, so the caller has to restart its source and check again.
 func (t *core) awaitMigrations(ctx context.Context, db model.DB) error {
-	return t.preparationError(t.stores.of(db).stalls.wait(ctx, t.startMigrations(ctx, db)))
+	state := t.stores.of(db)
+	for {
+		run := t.workAt(ctx, db).migrating.start(ctx, db, state, t.migrationWork(db))
+		err := run.owner.stalls.wait(ctx, run)
+		if !run.isForeignFailure(state) {
+			return t.preparationError(err)
+		}
+	}
 }
 
-// startMigrations begins the run of awaitMigrations, or returns the one in progress.
-func (t *core) startMigrations(ctx context.Context, db model.DB) *taskRun {
-	return t.stores.of(db).migrating.start(ctx, db, func(ctx context.Context) error {
+// startMigrations begins the run of awaitMigrations, unless the process has done so before.
+func (t *core) startMigrations(ctx context.Context, db model.DB) {
+	if task := &t.workAt(ctx, db).migrating; !task.tried.Load() {
+		task.start(ctx, db, t.stores.of(db), t.migrationWork(db))
+	}
+}
+
+func (t *core) migrationWork(db model.DB) func(context.Context) error {
+	return func(ctx context.Context) error {
 		p := preparation{db: db, firstUse: true}
 		return whenServing(ctx, func() error {
 			if err := p.admit(ctx, t); err == errNoTable {
@@ -29,7 +42,7 @@ func (t *core) startMigrations(ctx context.Context, db model.DB) *taskRun {
 			}
 			return p.migrate(ctx, t)
 		})
-	})
+	}
 }
 
 // preparationError names the table in the error of a wait, which may be nil.
@@ -41,10 +54,9 @@ func (t *core) preparationError(err error) error {
 }
 
 // startPreparing begins all of Prepare's work, or returns the run in progress. It leaves dropped indexes as they are.
-func (t *core) startPreparing(ctx context.Context, db model.DB) *taskRun {
-	state := t.stores.of(db)
+func (t *core) startPreparing(ctx context.Context, db model.DB, state *storeState) *taskRun {
 	state.attempted.Store(true)
-	return state.preparing.start(ctx, db, func(ctx context.Context) error {
+	return t.workAt(ctx, db).preparing.start(ctx, db, state, func(ctx context.Context) error {
 		if len(t.declaredMigrations()) > 0 { // Two runs of a migration would conflict on every batch.
 			if err := t.awaitMigrations(ctx, db); err != nil {
 				return err
@@ -55,11 +67,31 @@ func (t *core) startPreparing(ctx context.Context, db model.DB) *taskRun {
 	})
 }
 
-// prepareSoon begins the work on indexes that a catalog shows, for a call that doesn't depend on it. It does so only
-// once, and not after Prepare or Build, so that work which fails doesn't burden every call.
+// awaitPreparing waits for a run of startPreparing.
+func (t *core) awaitPreparing(ctx context.Context, db model.DB) error {
+	state := t.stores.of(db)
+	for {
+		run := t.startPreparing(ctx, db, state)
+		err := run.wait(ctx)
+		if !run.isForeignFailure(state) {
+			return t.preparationError(err)
+		}
+	}
+}
+
+// prepareOnce is startPreparing for a call that doesn't depend on the work. It begins that only once, and not after
+// Prepare or Build, so that work which fails doesn't burden every call.
+func (t *core) prepareOnce(ctx context.Context, db model.DB) {
+	state := t.stores.of(db)
+	if !state.attempted.Swap(true) && !t.workAt(ctx, db).preparing.tried.Load() {
+		t.startPreparing(ctx, db, state)
+	}
+}
+
+// prepareSoon is prepareOnce if a catalog shows work on indexes.
 func (t *core) prepareSoon(ctx context.Context, db model.DB, c catalog) {
-	if t.hasIndexWork(c) && !t.stores.of(db).attempted.Load() {
-		t.startPreparing(ctx, db)
+	if t.hasIndexWork(c) {
+		t.prepareOnce(ctx, db)
 	}
 }
 
@@ -68,19 +100,14 @@ func (t *core) prepareSoon(ctx context.Context, db model.DB, c catalog) {
 // The work also records the writer's build and version, with which the next one is compared. A put that adds no field
 // doesn't do that itself, because it must be able to replace a row in a full store.
 func (t *core) prepareAfter(tx *txn.Tx, c catalog) {
-	state := t.stateAt(inTx{tx})
-	if state.attempted.Load() {
+	if t.stateAt(inTx{tx}).attempted.Load() {
 		return
 	}
 	if c.IsLast(t.version().Version) && t.hasRecordedBuild(c) && !t.hasIndexWork(c) {
 		return
 	}
 	ctx, db := inTx{tx}.store()
-	tx.OnCommit(func(model.Revision) {
-		if !state.attempted.Load() {
-			t.startPreparing(ctx, db)
-		}
-	})
+	tx.OnCommit(func(model.Revision) { t.prepareOnce(ctx, db) })
 }
 
 // hasIndexWork reports whether a table that exists lacks a declared index, or still has a retired one.
@@ -106,13 +133,13 @@ func (t *core) awaitIndex(from source, x *index, r indexRecord) error {
 		return t.indexError(x.name, ErrNotBuilt, "it was dropped; call Prepare to build it again")
 	}
 	if from.level() == model.Local && mayBeStale(from) { // This level never waits for a majority.
-		t.startPreparing(ctx, db)
+		t.startPreparing(ctx, db, t.stores.of(db))
 		return t.unfinishedError(from, x, r)
 	}
 	built, err := t.isBuilt(ctx, db, x) // The source may be outdated.
 	if err == nil && !built {
 		// The failure may concern another index, so only the store can tell.
-		failure := t.preparationError(t.startPreparing(ctx, db).wait(ctx))
+		failure := t.awaitPreparing(ctx, db)
 		built, err = t.isBuilt(ctx, db, x)
 		if !built && failure != nil {
 			return t.indexError(x.name, ErrNotBuilt, "%w", failure)

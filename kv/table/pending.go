@@ -113,9 +113,12 @@ func (t *core) refresh(from source, x *index, r indexRecord) (restarted bool, er
 		return false, nil
 	}
 	pending, err := from.untracked().count(startingAt(b.keys().Marks(), nil, manyPending))
-	turn := t.stores.of(db).catchingUp
-	if err != nil || pending <= fewPending || (pending < manyPending && len(turn) > 0) {
+	if err != nil || pending <= fewPending {
 		return false, err
+	}
+	turn := t.workAt(ctx, db).catchingUp
+	if pending < manyPending && len(turn) > 0 {
+		return false, nil
 	}
 	select {
 	case turn <- struct{}{}:

@@ -53,6 +53,9 @@ func (t *core) checkUnindexed(tx *txn.Tx, x *index, change *entryChange, added [
 	if _, err := t.refresh(from, x, r); err != nil && tx.Err() != nil {
 		return err
 	}
+	if err := t.awaitBuild(from, x, r); err != nil {
+		return err
+	}
 	if !r.Maintained() {
 		if _, _, err := (inTx{tx}).get(change.keys.Guard()); err != nil {
 			return err

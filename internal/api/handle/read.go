@@ -116,6 +116,9 @@ func (h *Handle) ReadInto(ctx context.Context, read *txscope.Read, at model.GetO
 
 // Range implements model.DB.
 func (h *Handle) Range(ctx context.Context, opts model.RangeOptions) (model.RangeResult, error) {
+	if r := h.likelyRoute(); r != nil && r.tables.AnswersLocate(ctx, h, &opts) {
+		return model.RangeResult{}, nil
+	}
 	return read(ctx, h, opts.Level, func(s Store, level model.ReadLevel) (model.RangeResult, error) {
 		opts.Level = level
 		result, err := s.Range(ctx, opts)
