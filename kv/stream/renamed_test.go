@@ -64,7 +64,7 @@ func TestDecodeFailsOnlyForARenamedField(t *testing.T) {
 			Note string `msgpack:",omitempty" json:",omitempty"`
 		}
 	)
-	const problem = `lacks the stored field "Amount" and has the new field Cents`
+	const problem = `Amount" and has the new field Cents`
 	old := payout{1, 500}
 	for _, codec := range []table.Codec{nil, table.JSON{}} {
 		require.ErrorContains(t, decodeAs[renamedPayout](t, codec, old), problem)
@@ -115,7 +115,7 @@ func TestDecodeTellsARenamedOptionalFieldFromAnOmittedOne(t *testing.T) {
 			Cents int      `msgpack:",omitempty" json:",omitempty"`
 		}
 	)
-	const problem = `lacks the stored field "Amount" and has the new field Cents`
+	const problem = `Amount" and has the new field Cents`
 	both(t, func(f fixture) {
 		old := tip{Amount: 500}
 		for _, codec := range []table.Codec{nil, table.JSON{}} {
@@ -131,6 +131,68 @@ func TestDecodeTellsARenamedOptionalFieldFromAnOmittedOne(t *testing.T) {
 		require.NoError(f, sendAs[tip](f, nil, old, full...), "the caller's headers have the whole limit")
 		large := stream.Header("a", strings.Repeat("b", kvlimit.MaxHeaderBytes-1))
 		require.NoError(f, sendAs[tip](f, nil, old, large))
+	})
+}
+
+// viaMethods has a nested struct, and a method that leaves the names to the codec.
+type viaMethods struct{ Access struct{ ID, Amount int } }
+
+func (v *viaMethods) UnmarshalJSON(data []byte) error {
+	type plain viaMethods
+	return json.Unmarshal(data, (*plain)(v))
+}
+
+func TestDecodeFailsForAMovedField(t *testing.T) {
+	type (
+		bare        struct{ ID int }
+		in[T any]   struct{ Access T }
+		with[T any] struct {
+			Amount int
+			Access T
+		}
+		declared struct {
+			_      struct{} `table:"removed=Amount"`
+			Access payout
+		}
+		declaredByPath struct {
+			_      struct{} `table:"removed=Access[].Amount"`
+			Amount int
+			Access []bare
+		}
+		tip struct {
+			ID     int
+			Amount int `msgpack:",omitempty" json:",omitempty"`
+		}
+		withTip[T any] struct {
+			Amount int `msgpack:",omitempty" json:",omitempty"`
+			Access T
+		}
+		chain struct {
+			Note string `msgpack:",omitempty" json:",omitempty"`
+			Next *chain
+		}
+	)
+	const problem = "`table:\"removed=Amount\"`"
+	embedded(t, func(f fixture) {
+		for _, codec := range []table.Codec{nil, table.JSON{}} {
+			old := with[bare]{Amount: 5}
+			require.ErrorContains(f, sendAs[in[payout]](f, codec, old), problem)
+			require.ErrorContains(f, sendAs[with[bare]](f, codec, in[payout]{payout{1, 5}}), problem)
+			require.ErrorContains(f, sendAs[in[[]payout]](f, codec, with[[]bare]{5, []bare{{}}}), problem)
+			require.ErrorContains(f, sendAs[in[*payout]](f, codec, with[*bare]{Amount: 5}), problem, "a nil struct")
+			require.ErrorContains(f, sendAs[in[tip]](f, codec, withTip[bare]{Amount: 5}), problem, "optional")
+
+			require.NoError(f, sendAs[declared](f, codec, old))
+			require.NoError(f, sendAs[declaredByPath](f, codec, in[[]payout]{[]payout{{1, 5}}}))
+			require.NoError(f, sendAs[in[payout]](f, codec, with[bare]{}), "zero in either place")
+			// An older worker, whose type has the new field's name elsewhere.
+			require.NoError(f, sendAs[in[*payout]](f, codec, with[*payout]{Amount: 5}))
+			require.NoError(f, sendAs[in[tip]](f, codec, withTip[tip]{Amount: 5}))
+			require.NoError(f, sendAs[in[[]*tip]](f, codec, with[[]*tip]{5, []*tip{nil, {}}}))
+			require.NoError(f, sendAs[in[chain]](f, codec, with[chain]{5, chain{Next: &chain{Next: new(chain)}}}))
+		}
+		require.ErrorContains(f, sendAs[viaMethods](f, table.JSON{}, with[bare]{Amount: 5}), problem)
+		require.NoError(f, sendAs[viaMethods](f, table.JSON{}, with[payout]{Amount: 5}))
 	})
 }
 

@@ -3,6 +3,7 @@ package stream
 import (
 	"fmt"
 	"reflect"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -46,12 +47,25 @@ func NewWith[T any](name string, codec table.Codec) *Typed[T] {
 	default:
 		s.custom = codec
 	}
-	s.optional = sync.OnceValue(func() string { return strings.Join(s.builtin.OptionalNames(), ",") })
+	s.optional = sync.OnceValue(func() string { return optionalHeader(s.builtin) })
 	return s
 }
 
+// optionalHeader returns the value of consumerkeys.OptionalHeader, or as much of it as is within the limit.
+// Release 0.12 reads only the names.
+func optionalHeader(codec *rowcodec.Codec) string {
+	names := codec.OptionalNames()
+	for _, list := range [][]string{slices.Concat(names, codec.OptionalPaths()), names} {
+		if value := strings.Join(list, ","); len(value) <= maxOptionalBytes {
+			return value
+		}
+	}
+	return ""
+}
+
 // Append appends a value when tx commits. A value that could not be decoded again makes tx fail.
-// If T has fields with omitempty or omitzero, the header "@ledgerkv/optional" lists their names for [Typed.Decode].
+// If T has fields with omitempty or omitzero, or pointers to structs, the header "@ledgerkv/optional" lists those
+// fields for [Typed.Decode].
 func (s *Typed[T]) Append(tx *txn.Tx, value T, opts ...AppendOption) {
 	tx.AppendMessage(s.name, s.withOptional(s.message(tx, value, opts)))
 }
@@ -77,7 +91,7 @@ func (s *Typed[T]) message(tx *txn.Tx, value T, opts []AppendOption) Message {
 
 // withOptional adds the header with which Decode tells a renamed field from an omitted one, if there is room for it.
 func (s *Typed[T]) withOptional(msg Message) Message {
-	if s.builtin == nil || s.optional() == "" || len(s.optional()) > maxOptionalBytes {
+	if s.builtin == nil || s.optional() == "" {
 		return msg
 	}
 	return s.withHeader(msg, consumerkeys.OptionalHeader, s.optional())
@@ -122,14 +136,14 @@ func (s *Typed[T]) encode(value T) ([]byte, error) {
 
 // Decode returns the value of a message that came from Consume, DeadLetters or a read of the stream.
 //
-// Decode fails if a field may have been renamed: a struct in the message has a value in a field that T lacks, and its
-// writer lacked a field of T. Keep the stored name in the field's tag, or declare that the struct no longer has it with
-// a field such as
+// Decode fails if a field may have been renamed or moved: the message has a value in a field that T lacks, and its
+// writer lacked a field of T, in any struct. Keep the stored name in the field's tag, or declare that the struct no
+// longer has it with a field such as
 //
 //	_ struct{} `table:"removed=Owner"`
 //
-// The check doesn't apply to a custom Codec. It notices a new name with omitempty or omitzero only if Append has listed
-// the former name as optional.
+// The check doesn't apply to a custom Codec. It notices a new name with omitempty or omitzero only if the message has
+// the header that Append describes.
 func (s *Typed[T]) Decode(msg Message) (value T, err error) {
 	switch {
 	case s.builtin != nil:

@@ -23,8 +23,8 @@ var (
 	ErrIndexMismatch = errors.New("the index does not match this program")
 	// ErrEncodingMismatch means that the table's rows have another codec, key type or kind of value than
 	// this program declares, or a field that it can't read. It also means that the program has reordered the fields of
-	// the key, or may have renamed a field: one struct both lacks a field of the version that was prepared last and
-	// has a new one. Keep the stored name in a tag, or declare the removal with a field such as
+	// the key, or may have renamed or moved a field: it adds a field, and lacks one that the table has had, in any
+	// struct. Keep the stored name in a tag, or declare the removal with a field such as
 	//
 	//	_ struct{} `table:"removed=Owner"`
 	ErrEncodingMismatch = fault.Permanent("the encoding does not match this program")

@@ -417,7 +417,10 @@ func TestAVersionThatTheTableHasNotHadIsOldIfItLacksAFilledField(t *testing.T) {
 			Lines map[string]*saleV1
 			Note  string
 		}
-		withoutNote struct{ Lines map[string]*line }
+		withoutNote struct {
+			Lines map[string]*line
+			_     struct{} `table:"removed=Note"`
+		}
 	)
 	onEachCodec(t, func(t *testing.T, ctx context.Context, store *kv.Store, codec table.Codec) {
 		opts := table.Options{Codec: codec}
@@ -428,8 +431,8 @@ func TestAVersionThatTheTableHasNotHadIsOldIfItLacksAFilledField(t *testing.T) {
 		old := table.NewWith[string, earlier]("orders", opts).On(store)
 		require.NoError(t, old.Put(ctx, "old", earlier{Lines: map[string]*saleV1{"x": {2}}}))
 		later := table.NewWith[string, withoutNote]("orders", opts).On(store)
-		require.NoError(t, later.Put(ctx, "later", withoutNote{map[string]*line{"x": {2, 20}}}))
-		require.NoError(t, later.Put(ctx, "free", withoutNote{map[string]*line{"x": {0, 20}}}))
+		require.NoError(t, later.Put(ctx, "later", withoutNote{Lines: map[string]*line{"x": {2, 20}}}))
+		require.NoError(t, later.Put(ctx, "free", withoutNote{Lines: map[string]*line{"x": {0, 20}}}))
 		for _, key := range []string{"old", "later", "free"} {
 			o, err := orders.On(store).Get(ctx, key)
 			require.NoError(t, err)

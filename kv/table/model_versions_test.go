@@ -49,6 +49,7 @@ type (
 	carton         struct{ Size int32 }
 	weighedCarton  struct{ Size, Weight int32 }
 	renamedCarton  struct{ Length int32 }
+	countedCarton  struct{ Size, Qty int32 }
 	replacedCarton struct {
 		_      struct{} `table:"removed=Size"`
 		Length int32
@@ -64,6 +65,7 @@ var parcelTypes = []parcelType{
 	newParcelType[plainParcel[int32, replacedCarton]](),
 	newParcelType[bareParcel[carton]](),
 	newParcelType[bareParcel[weighedCarton]](),
+	newParcelType[bareParcel[countedCarton]](),
 	newParcelType[notedParcel[carton]](),
 	newParcelType[notedParcel[weighedCarton]](),
 	newParcelType[taggedParcel](),
@@ -109,14 +111,13 @@ func (p parcelType) beyond(other parcelType) []string {
 	return slices.DeleteFunc(p.paths(), func(path string) bool { return other.leaves[path].Type != nil })
 }
 
-// renames reports whether p drops a field of old without saying so, and adds one to the same struct. A field
+// renames reports whether p drops a field of old without saying so, and adds one to any struct. A field
 // that old declares as removed is not new: p is then taken for the version before old.
 func (p parcelType) renames(old parcelType) bool {
-	structOf := func(path string) string { return path[:strings.LastIndex(path, ".")+1] }
 	for _, dropped := range old.beyond(p) {
 		for _, added := range p.beyond(old) {
 			declared := slices.Contains(p.removed, dropped) || slices.Contains(old.removed, added)
-			if structOf(added) == structOf(dropped) && !declared {
+			if !declared {
 				return true
 			}
 		}

@@ -134,12 +134,13 @@ func TestTableFormat(t *testing.T) {
 
 func roundTrip[V any](t *testing.T, db kv.DB, codec table.Codec, value V) {
 	t.Helper()
-	values := table.NewWith[int, V]("values", table.Options{Codec: codec}).On(db)
+	declared := table.NewWith[int, V]("values", table.Options{Codec: codec})
+	values := declared.On(db)
 	require.NoError(t, values.Put(t.Context(), 1, value))
 	got, err := values.Get(t.Context(), 1)
 	require.NoError(t, err)
 	require.Equal(t, value, got)
-	require.NoError(t, values.Delete(t.Context(), 1))
+	require.NoError(t, declared.Drop(t.Context(), db, table.BulkOptions{}))
 }
 
 func TestValuesAreReadBackAsTheyWerePut(t *testing.T) {

@@ -11,8 +11,8 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
-// A renamed field would read as zero, and fields that are stored by position and change places would read as each
-// other. No row shows either, so this file compares a program's names with those of the version that was prepared last.
+// A field that is renamed or moved would read as zero, and fields that are stored by position and change places would
+// read as each other. No row shows either, so this file compares a program's names with those in the catalog.
 
 // version has the names in a declaration of the table.
 type version struct {
@@ -49,12 +49,7 @@ func versionOf(keys *keyFormat, codec rowCodec) version {
 }
 
 // removes reports whether this program declares the field at a path as removed, or one that contains it.
-func (t *core) removes(path string) bool {
-	return slices.ContainsFunc(t.version().Removed, func(removed string) bool {
-		rest, ok := strings.CutPrefix(path, removed)
-		return ok && (rest == "" || strings.ContainsAny(rest[:1], ".[("))
-	})
-}
+func (t *core) removes(path string) bool { return t.version().Removes(path) }
 
 // checkVersion fails if this program may take a stored field for a missing one, or for another. It applies to an empty
 // table too, because the last version may still write. It reads nothing unless a conversion is declared.
@@ -63,9 +58,9 @@ func (t *core) checkVersion(from source, c catalog) error {
 	if c.Admitted(own.Version) {
 		return nil // A rollback must always start.
 	}
-	renames := t.renames(c)
+	fields := t.compareFields(c)
 	permuted := own.permuted(c)
-	if len(renames)+len(permuted) == 0 {
+	if len(fields.Dropped)+len(permuted) == 0 {
 		return nil
 	}
 	sources, err := t.conversionSources(from)
@@ -82,33 +77,33 @@ func (t *core) checkVersion(from source, c catalog) error {
 				strings.Join(own.Orders[record], ", "), strings.Join(c.Fields[record], ", "))
 		}
 	}
-	for _, r := range renames {
-		if !slices.ContainsFunc(sources, func(old version) bool { return old.Has(r.From) }) {
-			return fmt.Errorf("table %s: %w: %v", t.name, ErrEncodingMismatch, r)
-		}
+	for _, old := range sources {
+		fields.Dropped = slices.DeleteFunc(fields.Dropped, func(f rowcodec.Field) bool {
+			return old.Has(f.Path) || old.Removes(f.Path)
+		})
+	}
+	if err := fields.Err(); err != nil {
+		return fmt.Errorf("table %s: %w: %v", t.name, ErrEncodingMismatch, err)
 	}
 	return nil
 }
 
-// renames returns the fields that this program may have renamed since the last version.
-func (t *core) renames(c catalog) []rowcodec.Rename {
+// compareFields returns the fields that this program adds, and if there are any, all recorded ones that it drops.
+func (t *core) compareFields(c catalog) (d rowcodec.Difference) {
 	own := t.version()
 	builtin, ok := t.codec.(*rowcodec.Codec)
 	if !ok || !slices.ContainsFunc(own.Paths, func(path string) bool { return !c.LastHas(path) }) {
-		return nil
+		return d
 	}
-	hasUnlisted := c.HasUnlisted()
-	return slices.DeleteFunc(builtin.Renames(c.LastVersion().Paths), func(r rowcodec.Rename) bool {
-		if !own.Has(r.To) {
-			return true // It is beyond the limit of recorded fields, so the last version may have it too.
-		}
-		if c.LastRemoved(r.To) {
-			return true // This version precedes the last one, which may have created the table in this store.
-		}
-		// Of a version that release 0.11 has admitted, the catalog has only the paths. This may be that version.
-		_, recorded := c.Fields[r.To]
-		return recorded && hasUnlisted
+	d.Added = slices.DeleteFunc(builtin.Compare(c.CurrentPaths()).Added, func(f rowcodec.Field) bool {
+		// No version records a field beyond the limit. One that was declared as removed shows that this version is
+		// older than the one that declares it, which may have created the table in this store.
+		return !own.Has(f.Path) || c.WasRemoved(f.Path)
 	})
+	if len(d.Added) > 0 {
+		d.Dropped = builtin.Compare(c.RecordedPaths()).Dropped
+	}
+	return d
 }
 
 // checkRenamed takes the place of checkVersion for a user who may not read the catalog. It judges a decoded row by its

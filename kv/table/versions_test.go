@@ -122,6 +122,9 @@ func TestAUserWhoMayReadOnlyRowsGetsNoRenamedField(t *testing.T) {
 		for name, err := range readsOfPurse[renamedPurse](ctx, reader) {
 			require.ErrorContains(t, err, "tag Cents with `msgpack:\"Balance\"`", name)
 		}
+		for name, err := range readsOfPurse[struct{ Part purse }](ctx, reader) {
+			require.ErrorContains(t, err, "removed=ID,removed=Balance", name)
+		}
 		for _, reads := range []map[string]error{
 			readsOfPurse[taggedPurse](ctx, reader), readsOfPurse[replacedPurse](ctx, reader),
 			readsOfPurse[barePurse](ctx, reader), readsOfPurse[widePurse](ctx, reader),
@@ -212,22 +215,52 @@ func TestSequencesOfVersions(t *testing.T) {
 			Part  barePurse
 			Cents int
 		}
+		outerDeclares struct {
+			_     struct{} `table:"removed=Part.Balance"`
+			Part  barePurse
+			Cents int
+		}
+		with[T any] struct {
+			Balance int
+			Part    T
+		}
+		partRemoved struct {
+			_     struct{} `table:"removed=Part"`
+			Cents int
+		}
+		declaredPurse struct {
+			_  struct{} `table:"removed=Balance"`
+			ID int
+		}
+		laterPurse struct{ ID, Cents, Rank int }
 	)
 	for name, steps := range map[string][]step{
-		"tag":               {starts[purse], starts[taggedPurse], starts[purse]},
-		"declared removal":  {starts[purse], starts[replacedPurse], starts[purse], starts[renamedPurse]},
-		"new store":         {starts[replacedPurse], starts[purse], starts[replacedPurse], isRefused[other]},
-		"skipped version":   {starts[barePurse], starts[replacedPurse], starts[purse]},
-		"other removal":     {starts[other], isRefused[replacedPurse]},
-		"drop, then add":    {starts[purse], starts[barePurse], starts[renamedPurse], starts[purse]},
+		"tag":              {starts[purse], starts[taggedPurse], starts[purse]},
+		"declared removal": {starts[purse], starts[replacedPurse], starts[purse], starts[renamedPurse]},
+		"new store":        {starts[replacedPurse], starts[purse], starts[replacedPurse], isRefused[other]},
+		"skipped version":  {starts[barePurse], starts[replacedPurse], starts[purse]},
+		"other removal":    {starts[other], isRefused[replacedPurse]},
+		"drop, then add": {
+			starts[purse], starts[barePurse], isRefused[renamedPurse], starts[replacedPurse], starts[purse],
+		},
 		"add, then drop":    {starts[purse], starts[widePurse], starts[renamedPurse], starts[purse]},
 		"rollback":          {starts[purse], starts[barePurse], starts[purse], isRefused[renamedPurse]},
-		"add on a rollback": {starts[barePurse], starts[purse], starts[barePurse], starts[renamedPurse]},
+		"add on a rollback": {starts[barePurse], starts[purse], starts[barePurse], isRefused[renamedPurse]},
 		"former name":       {starts[purse], starts[widePurse], starts[purse], isRefused[renamedPurse]},
 		"nested":            {starts[in[purse]], isRefused[in[*renamedPurse]], starts[in[replacedPurse]]},
 		"list":              {starts[[]purse], isRefused[[]renamedPurse], starts[[]replacedPurse]},
 		"map":               {starts[in[map[string][]purse]], isRefused[in[map[string][]renamedPurse]]},
-		"different structs": {starts[in[purse]], starts[outerGains]},
+		"moved out":         {starts[in[purse]], isRefused[outerGains], starts[outerDeclares], starts[in[purse]]},
+		"moved in":          {starts[with[barePurse]], isRefused[in[purse]]},
+		"moved to a list":   {starts[with[[]barePurse]], isRefused[in[[]purse]]},
+		"moved to a map":    {starts[with[map[int]*barePurse]], isRefused[in[map[int]*purse]]},
+		"empty struct":      {starts[with[struct{}]], isRefused[in[struct{ Balance int }]]},
+		"new struct":        {starts[purse], isRefused[in[purse]]},
+		"moved once more":   {starts[with[purse]], starts[with[barePurse]], isRefused[in[purse]]},
+		"removed struct":    {starts[in[purse]], isRefused[struct{ Cents int }], starts[partRemoved]},
+		"new store, nested": {starts[partRemoved], starts[in[purse]]},
+		"new store, later":  {starts[replacedPurse], starts[laterPurse], starts[purse]},
+		"late declaration":  {starts[barePurse], starts[declaredPurse], starts[renamedPurse], starts[purse]},
 		"embedded":          {starts[purse], starts[embedding], starts[embeddingRemoval]},
 		"recursive":         {starts[tree], isRefused[renamedTree]},
 		"dots in names":     {starts[dotted], isRefused[renamedDotted]},
@@ -239,7 +272,7 @@ func TestSequencesOfVersions(t *testing.T) {
 			starts[renamedPurse], starts[purse], starts[renamedPurse], isRefused[other],
 		},
 		"older version of 0.11": {
-			starts[purse], starts[widePurse], byRelease011, starts[renamedPurse], starts[barePurse], starts[other],
+			starts[purse], starts[widePurse], byRelease011, starts[renamedPurse], starts[barePurse], isRefused[other],
 			starts[purse],
 		},
 	} {
@@ -260,6 +293,9 @@ func TestRenamesFollowTheRulesOfTheCodec(t *testing.T) {
 			ID    int
 			Cents int `msgpack:"Cents,alias:Balance"`
 		}
+		aliasedPart struct {
+			New purse `msgpack:"New,alias:Old"`
+		}
 		otherCase struct{ Id, Balance int }
 		array     struct {
 			_msgpack struct{} `msgpack:",as_array"`
@@ -279,12 +315,18 @@ func TestRenamesFollowTheRulesOfTheCodec(t *testing.T) {
 		codec table.Codec
 		steps []step
 	}{
-		"alias":         {nil, []step{starts[purse], starts[aliased]}},
+		"alias": {nil, []step{starts[purse], starts[aliased]}},
+		"nested alias": {nil, []step{
+			starts[struct{ Old barePurse }], starts[aliasedPart], starts[struct {
+				New  purse `msgpack:"New,alias:Old"`
+				Rank int
+			}],
+		}},
 		"case":          {nil, []step{starts[purse], isRefused[otherCase]}},
 		"case in JSON":  {table.JSON{}, []step{starts[purse], starts[otherCase]}},
-		"array":         {nil, []step{starts[array], isRefused[permutedArray], starts[renamedArray]}},
+		"array":         {nil, []step{starts[array], isRefused[permutedArray], isRefused[renamedArray]}},
 		"plain methods": {table.JSON{}, []step{starts[plainJSON[purse]], isRefused[plainJSONRenamed]}},
-		"own methods":   {table.JSON{}, []step{starts[[]ownJSON], starts[[]ownJSONRenamed]}},
+		"own methods":   {table.JSON{}, []step{starts[[]ownJSON], isRefused[[]ownJSONRenamed]}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			onStore(t, func(t *testing.T, _ context.Context, store *kv.Store) {
@@ -294,6 +336,44 @@ func TestRenamesFollowTheRulesOfTheCodec(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestARefusalShowsEveryDeclaration(t *testing.T) {
+	type (
+		before struct {
+			Blocked bool
+			Address struct{ City string }
+			Items   []purse
+			Access  struct{ Role, Team string }
+		}
+		after struct {
+			Items  []barePurse
+			Access struct{ Blocked bool }
+		}
+	)
+	onStore(t, func(t *testing.T, ctx context.Context, store *kv.Store) {
+		starts[before](t, store, nil)
+		err := table.Prepare(ctx, store, purses[after](nil))
+		t.Log(err)
+		for _, want := range []string{
+			"the new field Blocked in the struct at Access",
+			"_ struct{} `table:\"removed=Address,removed=Blocked\"` to table_test.after",
+			"_ struct{} `table:\"removed=Role,removed=Team\"` to the struct at Access",
+			"_ struct{} `table:\"removed=Balance\"` to table_test.barePurse",
+		} {
+			require.ErrorContains(t, err, want)
+		}
+	})
+}
+
+func TestAnErasedFieldNeedsNoDeclaration(t *testing.T) {
+	onEachCodec(t, func(t *testing.T, ctx context.Context, store *kv.Store, codec table.Codec) {
+		require.NoError(t, purses[purse](codec).On(store).Put(ctx, 1, purse{1, 5}))
+		erase := func(_ int, p barePurse) (barePurse, error) { return p, nil }
+		require.NoError(t, table.Prepare(ctx, store, table.Convert(purses[barePurse](codec), "erase", erase)))
+		keep := func(_ int, p renamedPurse) (renamedPurse, error) { return p, nil }
+		require.NoError(t, table.Prepare(ctx, store, table.Convert(purses[renamedPurse](codec), "erase", keep)))
+	})
 }
 
 func TestAConversionMayRenameOnlyTheFieldsThatItReads(t *testing.T) {

@@ -1,16 +1,20 @@
 package rowcodec
 
 import (
+	"cmp"
 	"fmt"
 	"reflect"
 	"slices"
+	"strconv"
 	"strings"
 )
 
-// A renamed field looks like one that was dropped and another that was added. So a struct that does both has to declare
-// the removal, with a field such as:
+// A field that was renamed or moved looks like one that was dropped and another that was added. So a type that does
+// both, in any of its structs, has to declare the removal with a field such as:
 //
 //	_ struct{} `table:"removed=Owner"`
+//
+// The name can be a path, such as "Items[].Price", because a struct of another module can't be given a field.
 const removedOption = "removed="
 
 // removedNames returns the stored names that a struct, or one that it embeds, declares as removed.
@@ -63,25 +67,116 @@ func (c *Codec) Structs() (structs []Struct) {
 	return structs
 }
 
-// Rename is a pair of fields of one struct: it has dropped the first without declaring that, and added the second.
-type Rename struct {
-	// From and To are their paths, as in FieldKind.Stored.
-	From, To string
-
-	in                *plan
-	fromName, toField string
+// Field is a field that only one of two types has.
+type Field struct {
+	// Path is as in FieldKind.Stored.
+	Path string
+	// in is the struct of T that has or lacks it, and at is the path of that.
+	in *plan
+	at string
+	// name is its Go name if T has it, and otherwise its stored name.
+	name string
 }
 
-// String describes the problem and both remedies.
-func (r Rename) String() string {
-	return fmt.Sprintf("%v lacks the stored field %q and has the new field %s; if you renamed it, tag %[3]s with "+
-		"`%[4]s:%[2]q`; if you removed it, add the field _ struct{} `table:%[5]q`",
-		r.in.typ, r.fromName, r.toField, r.in.format, removedOption+r.fromName)
+// Difference compares T with an earlier type. It has a struct that only one of them has, but not the fields of that.
+type Difference struct {
+	// Added has the fields that only T has. Dropped has those that T neither reads nor declares as removed.
+	Added, Dropped []Field
 }
 
-// Renames compares T with an earlier type, of which it gets the sorted paths.
-func (c *Codec) Renames(earlier []string) []Rename {
-	return structsOf(earlier).renames(c.plan(), "", "")
+// Err returns an error with the remedies if a dropped field may have become an added one.
+func (d Difference) Err() error {
+	if len(d.Added) == 0 || len(d.Dropped) == 0 {
+		return nil
+	}
+	var paths []string
+	for _, f := range d.Dropped {
+		paths = append(paths, strconv.Quote(f.Path))
+	}
+	added := d.Added[0]
+	remedy := "if you moved a field, keep it in its old place too, and copy its value"
+	for _, f := range slices.Backward(d.Dropped) {
+		if i := slices.IndexFunc(d.Added, func(a Field) bool { return a.in.typ == f.in.typ }); i >= 0 {
+			added = d.Added[i]
+			remedy = fmt.Sprintf("if you renamed %s, tag %s with `%s:%[1]q`", f.name, added.name, f.in.format)
+		}
+	}
+	return fmt.Errorf("the type lacks the stored field %s and has the new field %s in %s; %s; "+
+		"to declare a removal, add %s", strings.Join(paths, ", "), added.name, added.place(), remedy, d.declarations())
+}
+
+// declarations returns the fields that declare all of Dropped as removed, each with the struct that needs it.
+func (d Difference) declarations() string {
+	var places []string
+	options := map[string][]string{}
+	for _, f := range d.Dropped {
+		place := f.place()
+		if options[place] == nil {
+			places = append(places, place)
+		}
+		if !slices.Contains(options[place], removedOption+f.name) {
+			options[place] = append(options[place], removedOption+f.name)
+		}
+	}
+	for i, place := range places {
+		places[i] = fmt.Sprintf("_ struct{} `table:%q` to %s", strings.Join(options[place], ","), place)
+	}
+	return strings.Join(places, ", and ")
+}
+
+// place names the struct of a field for a message.
+func (f Field) place() string {
+	switch {
+	case f.in.typ.Name() != "":
+		return f.in.typ.String()
+	case f.at == "":
+		return "the outermost struct"
+	}
+	return "the struct at " + f.at
+}
+
+// differ collects a Difference.
+type differ struct {
+	Difference
+	// removed has the paths that the structs visited so far declare as removed.
+	removed map[string]bool
+}
+
+// dropped returns the fields of a stored struct that p, which is at a path, neither reads nor declares as removed.
+// Call it for a struct before those in it.
+func (d *differ) dropped(p *plan, stored *node, at string) []*node {
+	for _, name := range removedNames(p.typ) {
+		d.removed[joinPath(at, "."+name)] = true
+	}
+	return slices.DeleteFunc(slices.Clone(stored.children), func(n *node) bool {
+		isPrivate := p.privateKey != "" && n.name == p.privateKey
+		return isPrivate || p.inlines(n.name, true, nil) || d.removed[joinPath(at, "."+n.name)]
+	})
+}
+
+// missing returns the fields of p that a stored struct lacks. A struct that may be stored inlined is missing if one of
+// its fields is, unless that is optional and the stored struct is a value.
+func (p *plan) missing(stored *node, isValue bool) []*field {
+	present := byField(p, stored)
+	return slices.DeleteFunc(slices.Clone(p.fields), func(f *field) bool {
+		if present[f] != nil || (!f.inlinable && !f.hasEmbedOption) {
+			return present[f] != nil
+		}
+		inner := f.plan.indirect()
+		inlined := byField(inner, stored)
+		return !slices.ContainsFunc(inner.fields, func(g *field) bool {
+			return inlined[g] == nil && !(isValue && g.isOptional())
+		})
+	})
+}
+
+// Compare compares T with an earlier type, of which it gets the sorted paths.
+func (c *Codec) Compare(earlier []string) Difference {
+	d := pathDiffer{differ{removed: map[string]bool{}}, structsOf(earlier), map[string]bool{}}
+	d.compare(c.plan(), "", "")
+	// A struct with an alias can be recorded under both names, with a field under only one of them.
+	d.Added = slices.DeleteFunc(d.Added, func(f Field) bool { return d.found[f.Path] })
+	return d.Difference
 }
 
 // recordedStructs has the structs of a type by their paths, each as a map without values. Other paths have nil.
@@ -117,72 +212,43 @@ func structsOf(paths []string) recordedStructs {
 	return structs
 }
 
-// renames returns those at any depth of p, whose path was from and is to. They differ below a field with an alias.
-func (s recordedStructs) renames(p *plan, from, to string) (found []Rename) {
-	stored, recorded := s[from]
+// pathDiffer compares T with recorded paths.
+type pathDiffer struct {
+	differ
+	structs recordedStructs
+	// found has the paths of T that are recorded.
+	found map[string]bool
+}
+
+// compare adds the differences at any depth of p, whose path was from and is to. Those differ below an alias.
+func (d *pathDiffer) compare(p *plan, from, to string) {
+	stored, recorded := d.structs[from]
 	if !recorded {
-		return nil
+		return
 	}
+	d.found[to] = true
 	p = p.indirect()
 	if p.key != nil {
-		found = s.renames(p.key, joinPath(from, "[key]"), joinPath(to, "[key]"))
+		d.compare(p.key, joinPath(from, "[key]"), joinPath(to, "[key]"))
 	}
 	if p.elem != nil {
-		found = append(found, s.renames(p.elem, joinPath(from, "[]"), joinPath(to, "[]"))...)
+		d.compare(p.elem, joinPath(from, "[]"), joinPath(to, "[]"))
 	}
-	if stored == nil || p.typ.Kind() != reflect.Struct {
-		return found
+	// An earlier release may have admitted this very type without recording the parts of one with marshaling methods.
+	if p.typ.Kind() != reflect.Struct || (stored == nil && p.form != formStruct) {
+		return
 	}
-	p = p.withInlined(stored)
+	stored = cmp.Or(stored, new(node))
+	p = p.withInlined(new(node)) // Some rows may have an embedded struct inlined, although others don't.
+	for _, n := range d.dropped(p, stored, to) {
+		d.Dropped = append(d.Dropped, Field{joinPath(from, "."+n.name), p, to, n.name})
+	}
+	for _, f := range p.missing(stored, false) {
+		d.Added = append(d.Added, Field{joinPath(to, "."+f.name), p, to, f.goName})
+	}
 	for _, child := range stored.children {
 		if f := p.lookup(child.name); f != nil {
-			found = append(found, s.renames(f.plan, joinPath(from, "."+child.name), joinPath(to, "."+f.name))...)
+			d.compare(f.plan, joinPath(from, "."+child.name), joinPath(to, "."+f.name))
 		}
 	}
-	for _, dropped := range p.dropped(stored) {
-		for _, f := range p.missing(stored) {
-			if p.storesName(f) {
-				found = append(found, Rename{
-					From: joinPath(from, "."+dropped.name), To: joinPath(to, "."+f.name),
-					in: p, fromName: dropped.name, toField: f.goName,
-				})
-			}
-		}
-	}
-	return found
-}
-
-// dropped returns the fields of a stored struct that p neither reads nor declares as removed.
-func (p *plan) dropped(stored *node) []*node {
-	unknown := slices.DeleteFunc(slices.Clone(stored.children), func(n *node) bool {
-		return p.inlines(n.name, true, nil) || (p.privateKey != "" && n.name == p.privateKey)
-	})
-	if len(unknown) == 0 {
-		return nil
-	}
-	removed := removedNames(p.typ)
-	return slices.DeleteFunc(unknown, func(n *node) bool { return slices.Contains(removed, n.name) })
-}
-
-// missing returns the fields of p that a stored struct lacks, except those that may be stored inlined.
-func (p *plan) missing(stored *node) []*field {
-	present := byField(p, stored)
-	return slices.DeleteFunc(slices.Clone(p.fields), func(f *field) bool {
-		return present[f] != nil || f.inlinable || f.hasEmbedOption
-	})
-}
-
-// storesName reports whether the name of a field is a part of the struct's encoding.
-func (p *plan) storesName(f *field) (stores bool) {
-	if p.form != formCustom {
-		return !p.asArray
-	}
-	// Marshaling methods may use names of their own, or none. If they fail on the zero value, assume the worst.
-	defer func() { stores = recover() != nil || stores }()
-	data := encodingOf(p, p.zero())
-	if data == nil {
-		return true
-	}
-	written := p.format.parse(data)
-	return written.shape == shapeMap && (f.omitEmpty || byKey(written)[f.name] != nil)
 }

@@ -3,8 +3,9 @@ package rowcodec
 import (
 	"bytes"
 	"encoding/json"
-	"errors"
+	"reflect"
 	"slices"
+	"strings"
 )
 
 // OptionalNames returns the sorted names of the fields, at any depth of T, that Marshal may omit.
@@ -30,11 +31,40 @@ func (c *Codec) OptionalNames() (names []string) {
 	return slices.Compact(names)
 }
 
+// OptionalPaths returns the paths of the fields that a value may not show: the optional ones, and those of a struct
+// that can be nil or omitted. Each begins with a dot, so that it differs from the OptionalNames. The result is nil if T
+// has more fields than Kinds describes.
+func (c *Codec) OptionalPaths() (paths []string) {
+	_, places := c.outline()
+	if len(places) > maxKinds+1 {
+		return nil
+	}
+	hidden := map[string]bool{}
+	for _, at := range places {
+		if at.plan.form != formStruct || at.isRepetition() {
+			continue
+		}
+		mayBeNil := at.outer != nil && at.outer.plan.elem != nil && at.outer.plan.elem.form == formPointer
+		for _, f := range at.plan.fields {
+			path := joinPath(at.Stored, "."+f.name)
+			isHidden := mayBeNil || hidden[at.Stored] || f.isOptional()
+			hidden[path] = isHidden || f.plan.form == formPointer
+			if isHidden {
+				paths = append(paths, "."+path)
+			}
+		}
+	}
+	return paths
+}
+
+// isRepetition reports whether a place is within another of its type.
+func (at *place) isRepetition() bool { return at.outline.describedAt[at.Go] != at.Go }
+
 func (f *field) isOptional() bool { return f.omitEmpty || f.behindPointer }
 
-// CheckRenamed is the check for a renamed field where no catalog is at hand, as for a job. It fails if a struct in data
-// has a value in a field that T neither has nor declares as removed, and its writer lacked a field of T.
-// optional has the writer's OptionalNames. Without them, an optional field of T counts as omitted.
+// CheckRenamed is the check for a renamed or moved field where no catalog is at hand, as for a job. It fails if data
+// has a value in a field that T neither has nor declares as removed, and its writer lacked a field of T, in any struct.
+// optional has the writer's OptionalNames and OptionalPaths. Without them, an optional field of T counts as omitted.
 // REQUIRES: Unmarshal has accepted data.
 func (c *Codec) CheckRenamed(data []byte, optional []string) error {
 	p := c.plan()
@@ -45,72 +75,187 @@ func (c *Codec) CheckRenamed(data []byte, optional []string) error {
 	if err != nil {
 		return err
 	}
-	return p.checkRenamed(stored, optional)
+	d := valueDiffer{
+		differ: differ{removed: map[string]bool{}}, optional: optional,
+		hasPaths: slices.ContainsFunc(optional, func(name string) bool { return strings.HasPrefix(name, ".") }),
+		outer:    map[reflect.Type]string{}, added: map[string]*plan{},
+	}
+	d.compare(p, stored, nil, "")
+	for _, u := range d.unknown {
+		isListed := slices.ContainsFunc(d.Dropped, func(f Field) bool { return f.Path == u.Path })
+		if !isListed && len(d.Dropped) < maxKinds && d.isLost(u.value) {
+			d.Dropped = append(d.Dropped, u.Field)
+		}
+	}
+	return d.Err()
 }
 
-// checkRenamed is the check of CheckRenamed, at any depth.
-func (p *plan) checkRenamed(stored *node, optional []string) error {
+// valueDiffer compares T with a stored value. Its paths have the writer's names.
+type valueDiffer struct {
+	differ
+	optional []string
+	// hasPaths is set if optional has the writer's OptionalPaths. Release 0.12 lists only names.
+	hasPaths bool
+	// outer has the paths of the structs around the current one.
+	outer map[reflect.Type]string
+	// added has the type of each of Added by its path, or nil if only a marshaling method knows that.
+	added   map[string]*plan
+	unknown []unknownValue
+}
+
+// unknownValue is the value of a field that T neither has nor declares as removed.
+type unknownValue struct {
+	Field
+	value *node
+}
+
+// compare adds the differences at any depth of p. Only the marshaling methods of a type know its names, so within such
+// a type, written is what they write for the stored value. Otherwise it is nil.
+func (d *valueDiffer) compare(p *plan, stored, written *node, at string) {
 	p = p.indirect()
-	switch {
-	case stored.shape == shapeScalar:
-		return nil
-	case p.form == formCustom:
-		return p.checkRenamedCustom(stored)
-	case p.form == formStruct && stored.shape == shapeMap:
-		return p.withInlined(stored).checkRenamedStruct(p.nest(stored), optional)
+	if stored.shape == shapeScalar {
+		if p.form == formStruct && written == nil {
+			d.compareHidden(p, at)
+		}
+		return
+	}
+	if p.form == formCustom && written == nil {
+		written = p.rewritten(stored)
+		if written == nil {
+			return
+		}
+	}
+	if written != nil && written.shape != stored.shape {
+		return
+	}
+	if p.typ.Kind() == reflect.Struct && stored.shape == shapeMap {
+		d.compareStruct(p.withInlined(stored), stored, written, at)
+		return
+	}
+	var writtenKeys map[string]*node
+	if written != nil && written.shape == shapeMap {
+		writtenKeys = byKey(written)
 	}
 	for i, child := range stored.children {
-		part := p.elem
-		if p.form == formStruct && i < len(p.fields) {
-			part = p.fields[i].plan
+		var own *node
+		if written != nil {
+			own = writtenKeys[child.name]
+			if stored.shape == shapeList && i < len(written.children) {
+				own = written.children[i]
+			}
+			if own == nil {
+				continue
+			}
 		}
-		if part == nil {
-			return nil
-		}
-		if err := part.checkRenamed(child, optional); err != nil {
-			return err
+		if p.elem != nil {
+			d.compare(p.elem, child, own, joinPath(at, "[]"))
+		} else if p.form == formStruct && i < len(p.fields) {
+			d.compare(p.fields[i].plan, child, own, joinPath(at, "."+p.fields[i].name))
 		}
 	}
-	return nil
 }
 
-func (p *plan) checkRenamedStruct(stored *node, optional []string) error {
+func (d *valueDiffer) compareStruct(p *plan, stored, written *node, at string) {
+	if first, repeats := d.outer[p.typ]; repeats {
+		at = first // OptionalPaths has a recursive type once.
+	} else {
+		d.outer[p.typ] = at
+		defer delete(d.outer, p.typ)
+	}
+	var own map[string]*node
+	if written == nil {
+		stored = p.nest(stored)
+	} else {
+		own = byKey(written)
+	}
+	dropped := slices.DeleteFunc(d.dropped(p, stored, at), func(n *node) bool {
+		return own[n.name] != nil || (p.format == msgpackFormat && p.repeatsKnown(stored, n))
+	})
+	for _, n := range dropped {
+		d.unknown = append(d.unknown, unknownValue{Field{joinPath(at, "."+n.name), p, at, n.name}, n})
+	}
+	if written == nil {
+		for _, f := range p.missing(stored, true) {
+			d.compareMissing(p, f, at, dropped)
+		}
+	} else {
+		storedKeys := byKey(stored)
+		for _, n := range written.children {
+			// A field that has a value is not missing: the methods have read it under a former name.
+			if storedKeys[n.name] == nil && !p.format.holdsValue(n, nil) {
+				d.add(Field{joinPath(at, "."+n.name), p, at, n.name}, nil)
+			}
+		}
+	}
 	for _, child := range stored.children {
-		if f := p.lookup(child.name); f != nil {
-			if err := f.plan.checkRenamed(child, optional); err != nil {
-				return err
-			}
+		if f := p.lookup(child.name); f != nil && (written == nil || own[child.name] != nil) {
+			d.compare(f.plan, child, own[child.name], joinPath(at, "."+child.name))
 		}
 	}
-	for _, dropped := range p.dropped(stored) {
-		if p.format == msgpackFormat && p.repeatsKnown(stored, dropped) {
-			continue
-		}
-		for _, f := range p.missing(stored) {
-			if !p.mayHaveOmitted(f, dropped, optional) && !f.plan.readsAsZero(dropped) {
-				return errors.New(Rename{in: p, fromName: dropped.name, toField: f.goName}.String())
-			}
-		}
-	}
-	return nil
 }
 
-// mayHaveOmitted reports whether the writer of the field dropped may also have f, although it has not written that.
-func (p *plan) mayHaveOmitted(f *field, dropped *node, optional []string) bool {
+// compareMissing adds a field that a stored struct lacks, unless its writer may have omitted it.
+func (d *valueDiffer) compareMissing(p *plan, f *field, at string, dropped []*node) {
+	isOwnName := func(name string) bool { return p.lookup(name) == f }
+	isListed := func(n *node) bool { return slices.Contains(d.optional, n.name) }
 	switch {
-	case !f.isOptional():
-		return false
-	case !slices.Contains(optional, dropped.name):
-		return true // The names may not cover this struct, as inside an interface.
+	case f.isOptional() && d.hasPaths:
+		d.compareListed(p, f, at)
+	case f.isOptional() && !slices.ContainsFunc(dropped, isListed):
+		// The names may not cover this struct, as inside an interface.
+	case f.isOptional() && slices.ContainsFunc(d.optional, isOwnName):
+	default:
+		d.add(Field{joinPath(at, "."+f.name), p, at, f.goName}, f.plan)
 	}
-	return slices.ContainsFunc(optional, func(name string) bool { return p.lookup(name) == f })
 }
 
-// readsAsZero reports whether a stored value is empty, so that a field of this type loses nothing by missing it.
-func (p *plan) readsAsZero(stored *node) bool {
-	if p.format.holdsValue(stored, nil) {
-		return false
+// compareHidden compares a struct that is nil or omitted with the writer's paths.
+func (d *valueDiffer) compareHidden(p *plan, at string) {
+	// The writer lists no field of a struct within itself.
+	isInside := func(path string) bool { return strings.HasPrefix(path, "."+at+".") }
+	if slices.ContainsFunc(d.optional, isInside) {
+		for _, f := range p.fields {
+			d.compareListed(p, f, at)
+		}
 	}
+}
+
+// compareListed adds a field that the value doesn't show, unless the writer's paths have it.
+func (d *valueDiffer) compareListed(p *plan, f *field, at string) {
+	prefix := strings.TrimSuffix("."+at, ".") + "."
+	for _, path := range d.optional {
+		if name, ok := strings.CutPrefix(path, prefix); ok && p.lookup(name) == f {
+			if inner := f.plan.indirect(); inner.form == formStruct {
+				d.compareHidden(inner, path[1:])
+			}
+			return
+		}
+	}
+	d.add(Field{joinPath(at, "."+f.name), p, at, f.goName}, f.plan)
+}
+
+func (d *valueDiffer) add(f Field, typ *plan) {
+	if _, ok := d.added[f.Path]; !ok {
+		d.added[f.Path] = typ
+		d.Added = append(d.Added, f)
+	}
+}
+
+// isLost reports whether one of the added fields would differ from zero if it had a stored value.
+func (d *valueDiffer) isLost(stored *node) bool {
+	for _, f := range d.Added {
+		if f.in.format.holdsValue(stored, nil) {
+			return true
+		}
+		if p := d.added[f.Path]; p != nil && !p.readsAsZero(stored) {
+			return true
+		}
+	}
+	return false
+}
+
+// readsAsZero reports whether a field of this type loses nothing by missing a stored value that is empty.
+func (p *plan) readsAsZero(stored *node) bool {
 	// A pointer to zero differs from nil, and so does a map whose values are zero.
 	value := p.zero()
 	_, err := p.decode(p.format.write(stored), value)
@@ -118,9 +263,10 @@ func (p *plan) readsAsZero(stored *node) bool {
 	return err != nil || value.IsZero() || (isCollection && value.Len() == 0) || p.form == formTime
 }
 
-// checkRenamedCustom compares a stored struct with what its methods write for it, because only they know its names.
-func (p *plan) checkRenamedCustom(stored *node) error {
-	if !p.isCustomStruct() || stored.shape != shapeMap {
+// rewritten returns what the marshaling methods of a struct, or of a container of structs, write for a stored value.
+// It returns nil for any other type, or if they fail.
+func (p *plan) rewritten(stored *node) *node {
+	if !p.isCustomStruct() && !p.isCustomContainer() {
 		return nil
 	}
 	value := p.zero()
@@ -131,20 +277,5 @@ func (p *plan) checkRenamedCustom(stored *node) error {
 	if data == nil {
 		return nil
 	}
-	written := p.format.parse(data)
-	storedKeys := byKey(stored)
-	// A field that has a value is not missing: the methods have read it under a former name.
-	missing := slices.IndexFunc(written.children, func(n *node) bool {
-		return written.shape == shapeMap && storedKeys[n.name] == nil && !p.format.holdsValue(n, nil)
-	})
-	if missing < 0 {
-		return nil
-	}
-	writtenKeys := byKey(written)
-	for _, dropped := range p.withInlined(stored).dropped(stored) {
-		if writtenKeys[dropped.name] == nil && p.format.holdsValue(dropped, nil) {
-			return errors.New(Rename{in: p, fromName: dropped.name, toField: written.children[missing].name}.String())
-		}
-	}
-	return nil
+	return p.format.parse(data)
 }

@@ -16,7 +16,7 @@ const (
 	admittedRecord = recordPrefix + "versions"
 	// absentRecord has the paths that the last version lacks. So it has any path that release 0.11 adds.
 	absentRecord = recordPrefix + "absent"
-	// removedRecord has the paths that the last version declares as removed.
+	// removedRecord has the paths that the admitted versions declare as removed. Release 0.12 keeps only its own.
 	removedRecord = recordPrefix + "removed"
 	// KeyOrder is the record of the names of the key's fields.
 	KeyOrder = recordPrefix + "key"
@@ -59,6 +59,38 @@ func (v Version) Has(path string) bool {
 	return found
 }
 
+// Removes reports whether the version declares the field at a path as removed, or one that contains it.
+func (v Version) Removes(path string) bool { return covers(v.Removed, path) }
+
+// covers reports whether path is one of the outer paths, or a part of one.
+func covers(outer []string, path string) bool {
+	return slices.ContainsFunc(outer, func(prefix string) bool {
+		rest, ok := strings.CutPrefix(path, prefix)
+		return ok && (rest == "" || strings.ContainsAny(rest[:1], ".[("))
+	})
+}
+
+// RecordedPaths returns the sorted paths that rows may have: those of all versions, unless a conversion erases them.
+func (c Catalog) RecordedPaths() []string {
+	return c.paths(func(path string) bool { return len(c.Fields[path]) > 0 })
+}
+
+// CurrentPaths returns the sorted paths that a version can have without adding a field. They are those of the last
+// version, because a field can also be renamed to a name that was dropped or rolled back.
+func (c Catalog) CurrentPaths() []string {
+	if c.HasUnlisted() {
+		// An admitted version must pass, and of an unlisted one the catalog has only the paths.
+		return c.paths(func(string) bool { return true })
+	}
+	return c.paths(c.LastHas)
+}
+
+func (c Catalog) paths(selected func(path string) bool) []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(c.Fields)), func(key string) bool {
+		return IsRecord(key) || !selected(key)
+	})
+}
+
 // LastVersion returns the version that was prepared last. If only earlier releases have prepared the table, it has
 // all recorded paths.
 func (c Catalog) LastVersion() Version {
@@ -80,8 +112,8 @@ func (c Catalog) LastHas(path string) bool {
 	return !absent && len(c.Fields[path]) > 0
 }
 
-// LastRemoved reports whether the version that was prepared last declares the field at a path as removed.
-func (c Catalog) LastRemoved(path string) bool { return slices.Contains(c.Fields[removedRecord], path) }
+// WasRemoved is Version.Removes for all admitted versions.
+func (c Catalog) WasRemoved(path string) bool { return covers(c.Fields[removedRecord], path) }
 
 // Admitted reports whether v is known to have been admitted.
 func (c Catalog) Admitted(v Version) bool { return slices.Contains(c.Fields[admittedRecord], v.digest) }
@@ -95,12 +127,13 @@ func (c Catalog) HasUnlisted() bool {
 // WithVersion returns a copy in which v is the last version, and reports whether that is a change.
 // The caller then has to record the kinds of v's paths.
 func (c Catalog) WithVersion(v Version) (_ Catalog, changed bool) {
-	if c.LastVersion().digest == v.digest {
+	removed := slices.DeleteFunc(slices.Clone(v.Removed), c.WasRemoved)
+	if c.LastVersion().digest == v.digest && len(removed) == 0 {
 		return c, false
 	}
 	fields := map[string][]string{}
 	for key, values := range c.Fields {
-		if key == absentRecord || key == removedRecord || key == KeyOrder || strings.HasPrefix(key, orderPrefix) {
+		if key == absentRecord || key == KeyOrder || strings.HasPrefix(key, orderPrefix) {
 			continue
 		}
 		fields[key] = values
@@ -110,8 +143,8 @@ func (c Catalog) WithVersion(v Version) (_ Catalog, changed bool) {
 	}
 	slices.Sort(fields[absentRecord])
 	maps.Copy(fields, v.Orders)
-	if len(v.Removed) > 0 {
-		fields[removedRecord] = v.Removed
+	if len(removed) > 0 {
+		fields[removedRecord] = slices.Concat(c.Fields[removedRecord], removed)
 	}
 	fields[admittedRecord] = c.admittedWith(v)
 	c.Fields = fields
