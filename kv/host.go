@@ -10,6 +10,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/internal/base/logqueue"
 	"github.com/ledgerkv/ledgerkv/internal/host/archiver"
 	"github.com/ledgerkv/ledgerkv/internal/serve/monitor"
@@ -219,10 +220,12 @@ func (h *Host) hosted(name string) HostedGroup {
 
 // Go runs job on a goroutine that the host owns. Close and Stop cancel the job's context and wait
 // for job to return, so job must not call Close or Stop. Before it cancels the context, Close waits
-// for the writes in flight. If job returns an error, the host logs the error under the given name,
+// for the writes in flight. If job returns an error or panics, the host logs that under the given name,
 // unless the host is closing. After Close or Stop has been called, Go does nothing.
 func (h *Host) Go(name string, job func(ctx context.Context) error) {
-	h.startJob(&h.jobs, h.closing, h.running, name, job)
+	h.startJob(&h.jobs, h.closing, h.running, name, func(ctx context.Context) error {
+		return fault.Call(func() error { return job(ctx) })
+	})
 }
 
 func (h *Host) startJob(jobs *sync.WaitGroup, closing, running phase, name string, job func(context.Context) error) {

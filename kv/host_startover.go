@@ -49,7 +49,7 @@ func (h *Host) startOver(reason string) {
 	if h.Node() == nil || h.startingOver.Swap(true) {
 		return
 	}
-	h.Go("start over", func(context.Context) error {
+	h.startJob(&h.jobs, h.closing, h.running, "start over", func(context.Context) error {
 		select {
 		case h.opening <- struct{}{}:
 			defer func() { <-h.opening }()

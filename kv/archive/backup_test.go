@@ -254,6 +254,10 @@ func TestEncryption(t *testing.T) {
 		require.ErrorContains(t, err, "wrong key")
 		require.False(t, isDamage(err))
 
+		f.opts = Options{Decrypt: func([]byte) ([]byte, error) { panic("no key") }}
+		_, err = f.Verify(t.Context())
+		require.ErrorContains(t, err, "panic: no key")
+
 		f.opts = Options{Decrypt: invert}
 		f.requireLatest(26)
 	})

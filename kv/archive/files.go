@@ -13,6 +13,7 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/internal/base/memlimit"
 	"github.com/ledgerkv/ledgerkv/internal/base/spool"
 	"github.com/ledgerkv/ledgerkv/raft"
@@ -92,10 +93,20 @@ func (a *Archive) read(ctx context.Context, f file) ([]byte, error) {
 	case a.opts.Decrypt == nil:
 		return nil, ErrEncrypted
 	}
-	if data, err = a.opts.Decrypt(data); err != nil {
+	if data, err = convert(a.opts.Decrypt, data); err != nil {
 		return nil, fmt.Errorf("archive: decrypting %s: %w", f.Name, err)
 	}
 	return data, nil
+}
+
+// convert calls the program's Encrypt or Decrypt. A host does that in the background, where a panic would end the
+// process.
+func convert(f func([]byte) ([]byte, error), data []byte) ([]byte, error) {
+	err := fault.Call(func() (err error) {
+		data, err = f(data)
+		return err
+	})
+	return data, err
 }
 
 func (a *Archive) readIndex(ctx context.Context, f file, into any) error {
@@ -251,7 +262,7 @@ func (w *writer) write(ctx context.Context, kind string, data []byte) (f file, e
 	w.files++
 	f.Name = fmt.Sprintf("%s/%s/%s-%06d.%s", dataDir, w.started.UTC().Format(time.DateOnly), w.run, w.files, kind)
 	if f.Encrypted = w.opts.Encrypt != nil && kind != "index"; f.Encrypted {
-		if data, err = w.opts.Encrypt(data); err != nil {
+		if data, err = convert(w.opts.Encrypt, data); err != nil {
 			return f, fmt.Errorf("archive: encrypting %s: %w", f.Name, err)
 		}
 	}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/stream"
+	"github.com/ledgerkv/ledgerkv/kv/table"
 )
 
 // poll reads "out" in the background, and fails the test if a read fails or takes long.
@@ -377,5 +378,26 @@ func TestAFailedEarlyCommitKeepsTheReservation(t *testing.T) {
 		f.await(caughtUp)
 		require.Positive(f, db.reserved.Load())
 		require.Zero(f, db.released.Load())
+	})
+}
+
+func TestAnEarlyCommitDetachesNoRowFromItsLease(t *testing.T) {
+	both(t, func(f fixture) {
+		lease, err := f.db.Grant(f.ctx, time.Hour)
+		require.NoError(f, err)
+		require.NoError(f, owners.On(f.db).PutWith(f.ctx, 0, "leased", table.PutOptions{Lease: lease}))
+		f.poll(15 * time.Millisecond)
+		f.publish(numbers(0, 3)...)
+		stop := f.start(stream.Options{}, func(tx *kv.Tx, msg stream.Message) error {
+			time.Sleep(time.Duration(msg.Offset) * 80 * time.Millisecond)
+			owners.Put(tx, msg.Offset, "eternal")
+			tx.Append("out", msg.Body)
+			return nil
+		})
+		f.await(failing)
+		stop()
+		owner, err := owners.On(f.db).Get(f.ctx, 0)
+		require.NoError(f, err)
+		require.Equal(f, "leased", owner)
 	})
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/coord"
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
 	"github.com/ledgerkv/ledgerkv/kv/model"
+	"github.com/ledgerkv/ledgerkv/kv/txn"
 )
 
 // detachedDB replaces the context of writes.
@@ -96,5 +97,29 @@ func TestAWrapperMayKeepACommit(t *testing.T) {
 		commit := db.requests[len(db.requests)-1]
 		require.NoError(t, addOne(t.Context(), db, "second"))
 		require.Equal(t, b("first"), commit.Success[0].Key)
+	})
+}
+
+// brokenGets is a wrapper of a DB that panics in a get of the key "bad".
+type brokenGets struct{ model.DB }
+
+func (db brokenGets) GetWith(ctx context.Context, key []byte, opts model.GetOptions) (model.GetResult, error) {
+	if string(key) == "bad" {
+		panic("broken")
+	}
+	return db.DB.GetWith(ctx, key, opts)
+}
+
+func TestAWrapperThatPanicsInAPrefetchFailsOnlyTheGetOfItsKey(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, db := t.Context(), kvtest.New(t, 1).Client()
+		require.NoError(t, addOne(ctx, db, "first"))
+		require.NoError(t, txn.Read(ctx, brokenGets{db}, func(tx *txn.Tx) error {
+			tx.Revision()
+			require.NoError(t, addOne(ctx, db, "first")) // The prefetch has to read missing keys again, concurrently.
+			tx.Prefetch(b("bad"), b("good"))
+			require.Panics(t, func() { _, _ = tx.Get(b("bad")) })
+			return nil
+		}))
 	})
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/api/once"
 	"github.com/ledgerkv/ledgerkv/internal/api/session"
+	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -172,12 +173,11 @@ func (w *writer) grant(ctx context.Context, edits []*edit) error {
 		errs := make([]error, len(group))
 		var grants sync.WaitGroup
 		for i, e := range group {
-			grants.Go(func() {
-				errs[i] = once.RetryUncertain(ctx, func() error {
-					ttl := min(max(time.Until(e.Deadline), kvlimit.MinLeaseTTL), model.MaxLeaseTTL)
-					return w.db.GrantID(ctx, e.Past.Lease, ttl)
-				})
-			})
+			grant := func() error {
+				ttl := min(max(time.Until(e.Deadline), kvlimit.MinLeaseTTL), model.MaxLeaseTTL)
+				return w.db.GrantID(ctx, e.Past.Lease, ttl)
+			}
+			grants.Go(func() { fault.Catch(&errs[i], func() error { return once.RetryUncertain(ctx, grant) }) })
 		}
 		grants.Wait()
 		for _, err := range errs {

@@ -78,7 +78,12 @@ func renew(ctx context.Context, store Store, revision model.Revision) {
 	from := binary.BigEndian.AppendUint64([]byte(renewalFrom), uint64(revision))
 	opts := model.RangeOptions{From: from, To: []byte(renewalTo), Level: model.AtLeastRevision(revision)}
 	for ctx.Err() == nil {
-		if _, err := store.Range(ctx, opts); fault.IsPermanent(err) {
+		var err error
+		fault.Catch(&err, func() error {
+			_, err := store.Range(ctx, opts)
+			return err
+		})
+		if fault.IsPermanent(err) {
 			return
 		}
 		_ = clock.Sleep(ctx, renewInterval)

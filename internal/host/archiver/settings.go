@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/clock"
+	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -93,7 +94,11 @@ func (a *Archiver) checkSample(sample []byte) error {
 	if sample == nil {
 		return nil
 	}
-	plain, err := a.opts.Decrypt(bytes.Clone(sample))
+	var plain []byte
+	err := fault.Call(func() (err error) {
+		plain, err = a.opts.Decrypt(bytes.Clone(sample))
+		return err
+	})
 	if err != nil {
 		return fmt.Errorf("the option Archive.Decrypt does not reverse Archive.Encrypt: %w", err)
 	}
