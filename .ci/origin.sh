@@ -5,6 +5,10 @@ library=github.com/ledgerkv/ledgerkv
 # nested_modules prints the directories of the workspace's modules, except the library. Call it in the root.
 nested_modules() { sed -n '/^use (/,/^)/s|^[[:space:]]*\./||p' go.work; }
 
+# complete_work_sum adds to go.work.sum the checksums that go doc, editors and other readers of the whole module
+# graph would add. They change with the nested modules' requirements. Call it in the root.
+complete_work_sum() { go list -m all >/dev/null; }
+
 # serve_checkout DIR creates a repository in DIR whose branch main is the checkout's HEAD, and makes
 # the go command of this shell fetch LedgerKV from there. Call it again after a commit.
 serve_checkout() {

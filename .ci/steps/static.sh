@@ -41,6 +41,7 @@ step_tidy() {
 	need_history || return 0
 	# The pins are updated last, which also tidies the nested modules. So only CI fails on stale ones.
 	.ci/pins check || missing "fresh pins; run make pins once the other checks have passed" || return 0
+	complete_work_sum # .ci/check reports a change.
 	serve_checkout "$tmp/origin"
 	local dir
 	for dir in $(nested_modules); do
