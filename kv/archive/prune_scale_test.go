@@ -78,13 +78,18 @@ func TestABackupDoesNotWaitForDeletesThatHang(t *testing.T) {
 	})
 }
 
-// shareWithSuccessor makes two series that list some of the same files in different index files. It returns the
-// successor's last index.
-func (f *fixture) shareWithSuccessor(shared int) (end int) {
+// shareWithSuccessor makes two series that list some of the same files in different index files. The first has
+// further entries in the groups that go on. It returns the successor's last index.
+func (f *fixture) shareWithSuccessor(shared int, goOn ...*fakeGroup) (end int) {
 	f.backup(BackupOptions{})
 	f.increments(shared)
 	restored := len(f.store.records)
-	f.increments(9)
+	for range 9 {
+		for _, g := range goOn {
+			g.add(1, "secret")
+		}
+		f.backup(BackupOptions{SkipCheck: true})
+	}
 	f.cluster = Cluster{Name: "orders", Timeline: uint64(time.Now().UnixMicro()), Lineage: []string{"b", "a"}}
 	for _, g := range f.groups {
 		g.records = g.records[:restored]
@@ -98,19 +103,23 @@ func (f *fixture) shareWithSuccessor(shared int) (end int) {
 
 func TestAnExpiredSeriesLeavesTheFilesThatAnotherShares(t *testing.T) {
 	for shared := range 10 {
-		withFixture(t, func(t *testing.T, f *fixture) {
-			end := f.shareWithSuccessor(shared)
-			_, err := f.Prune(t.Context(), 0)
-			require.NoError(t, err)
-			require.Len(t, f.catalog().Series, 1)
-			f.requireLatest(end)
-		})
+		// If the log does not go on, its last expired file is shared, and may begin an index file of the successor.
+		for _, goOn := range []int{1, 2} {
+			withFixture(t, func(t *testing.T, f *fixture) {
+				end := f.shareWithSuccessor(shared, f.groups[:goOn]...)
+				require.Len(t, f.catalog().Series, 2)
+				_, err := f.Prune(t.Context(), 0)
+				require.NoError(t, err)
+				require.Len(t, f.catalog().Series, 1)
+				f.requireLatest(end)
+			})
+		}
 	}
 }
 
 func TestAnExpiredSeriesLeavesTheFilesThatAnUnreadableIndexMayList(t *testing.T) {
 	withFixture(t, func(t *testing.T, f *fixture) {
-		end := f.shareWithSuccessor(4)
+		end := f.shareWithSuccessor(4, f.groups...)
 		intact := f.disk.files
 		indexes := 0
 		for name := range intact {
