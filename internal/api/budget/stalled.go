@@ -49,7 +49,8 @@ func (l *lane) patience() time.Duration { return min(minPatience+l.took, maxPati
 func (l *lane) answers(now time.Time) bool { return now.Sub(l.succeeded) < l.patience() }
 
 // Enter notes that the request waits in a lane until Leave. It returns false if the request has to be refused, because
-// the lane is stuck and has used its part of the memory for stalled requests. h may be nil.
+// the lane is stuck and has used its part of the memory for stalled requests, and the connection has used its
+// allowance. h may be nil.
 func (h *Hold) Enter(name Lane) bool {
 	if h == nil {
 		return true
@@ -66,7 +67,9 @@ func (h *Hold) Enter(name Lane) bool {
 		b.lanes[name] = l
 		b.sweepSoon()
 	}
-	if h.conn.InOrder && !l.answers(now) && b.exceedsPart(l, 0) {
+	// Other clients may have filled the lane. A connection that asks for little is not refused for what they do.
+	modest := h.conn.held[requests]+h.conn.held[stalled] <= allowance
+	if h.conn.InOrder && !modest && !l.answers(now) && b.exceedsPart(l, 0) {
 		b.refusals++
 		return false
 	}
@@ -203,8 +206,12 @@ func (b *Budget) sweep() {
 			delete(b.lanes, name)
 		}
 		for h, entered := range l.entered {
-			if now.Sub(entered) >= l.patience() {
-				b.stall(h)
+			if now.Sub(entered) < l.patience() {
+				continue
+			}
+			b.stall(h)
+			if h.held[waiting] > 0 {
+				h.leave() // It waits for memory, which slow clients may hold. That must not count against its group.
 			}
 		}
 	}

@@ -134,3 +134,47 @@ func TestOtherConnectionsWaitForTheirStalledRequestsAlone(t *testing.T) {
 		requireUnused(t, b)
 	})
 }
+
+func TestAConnectionWithinItsAllowanceIsNotRefusedForTheRequestsOfOthers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := budget.New(0)
+		flood := connectInOrder(t, b).write("slow", 40)
+		time.Sleep(time.Second)
+		c := connectInOrder(t, b)
+		var admitted []*budget.Hold
+		for range 10 {
+			_, hold := c.request()
+			require.True(t, hold.TryReserve(0))
+			if hold.Enter(budget.Lane{Group: "slow"}) {
+				admitted = append(admitted, hold)
+			} else {
+				hold.Release()
+			}
+			time.Sleep(time.Second) // A request that has stalled still counts.
+		}
+		require.Len(t, admitted, 4)
+		finish(false, append(admitted, flood)...)
+		requireUnused(t, b)
+	})
+}
+
+func TestRequestsThatWaitForMemoryDoNotGetTheirGroupRefused(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := budget.New(0)
+		ctx, building := connect(t, b).request()
+		require.NoError(t, read(ctx, 143*mib))
+		ctx, flood := connectInOrder(t, b).request()
+		require.True(t, flood.TryReserve(40*mib))
+		require.True(t, flood.Enter(budget.Lane{Group: "healthy"}))
+		done := make(chan error)
+		go func() { done <- read(ctx, 10*mib) }()
+		time.Sleep(3 * time.Second)
+
+		other := connectInOrder(t, b).write("healthy", 20)
+		building.Release()
+		require.NoError(t, <-done)
+		require.NotNil(t, other)
+		finish(true, flood, other)
+		requireUnused(t, b)
+	})
+}
