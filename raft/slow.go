@@ -1,6 +1,7 @@
 package raft
 
 import (
+	"math"
 	"slices"
 	"time"
 )
@@ -82,6 +83,16 @@ func (c *Core) awaitsSlowQuorum() bool {
 func (d *disk) noteStateDurable(now Monotonic) {
 	flush := min(now.Sub(d.stateTakenAt), slowestFlush)
 	d.votesDueAt = now.Add(3 * flush)
+	d.prolongUntil = math.MaxInt64
+}
+
+// noteFutileCampaign shortens the wait for slow disks if a voter with a shorter log asks for a new term. That voter has
+// given up on this term, and can't win the next, so the group may have no leader until this replica campaigns. With an
+// equal log it would have begun that term already. One more flush lets a candidate that still runs finish first.
+func (c *Core) noteFutileCampaign(preVote *Message) {
+	if preVote.Term > c.term && preVote.Last.Less(c.log.lastID()) {
+		c.disk.prolongUntil = min(c.disk.prolongUntil, c.now.Add(slowestFlush))
+	}
 }
 
 // awaitVoter restarts a candidate's wait for a voter that runs, because a new term would wait for the same disk.
@@ -98,6 +109,8 @@ func (c *Core) prolongElection() bool {
 		return false
 	case c.disk.lastState > c.disk.lastPersisted:
 		// No vote or request for one is sent before this replica's own flush ends.
+	case c.now >= c.disk.prolongUntil:
+		return false
 	case c.role == Candidate && c.mayStillWin() && c.now < c.disk.votesDueAt.Add(3*slowestFlush):
 		// The voters' disks may be slower than this one.
 		c.remindVoters()

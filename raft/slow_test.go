@@ -201,3 +201,36 @@ func TestACandidateGrantsNoPreVoteWhileItFlushesItsOwnVote(t *testing.T) {
 	core.Synced(vote)
 	require.False(t, refuses())
 }
+
+// The only other voter that runs has a shorter log, so no other replica can end the election.
+func TestAWaitForSlowDisksEndsSoonIfNoOtherVoterCanWin(t *testing.T) {
+	for name, first := range map[string]raft.Message{
+		"announced term": {Type: raft.MsgPreVoteResp, Term: 2, Reject: true},
+		"granted vote":   {Type: raft.MsgVote, Term: 2, Last: raft.EntryID{Term: 1, Index: 1}},
+		"refused vote":   {Type: raft.MsgVote, Term: 2},
+	} {
+		for askerLast, want := range map[raft.EntryID]time.Duration{
+			{}:                  2 * time.Second,
+			{Term: 1, Index: 1}: 6 * time.Second,
+		} {
+			core := newCore(t, three())
+			require.NoError(t, appendTo(core, 1, raft.EntryID{}, 0, 1))
+			carryOut(core)
+			core.Unreachable("n2")
+			first.From, first.To = "n2", "n1"
+			require.NoError(t, core.Step(first, nil))
+			hung := core.Output()
+			ask := raft.Message{Type: raft.MsgPreVote, From: "n3", To: "n1", Term: 3, Last: askerLast}
+			var now raft.Monotonic
+			for core.Status().Role == raft.Follower && now < 60*second {
+				if now == 4*second {
+					core.Synced(hung.Seq)
+				}
+				require.NoError(t, core.Step(ask, nil))
+				now = now.Add(50 * time.Millisecond)
+				core.Tick(now)
+			}
+			require.Equal(t, want, now.Sub(4*second).Truncate(time.Second), "%s, asked with %v", name, askerLast)
+		}
+	}
+}

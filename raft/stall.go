@@ -16,6 +16,8 @@ type disk struct {
 	// as this one have flushed their votes.
 	lastState                uint64
 	stateTakenAt, votesDueAt Monotonic
+	// prolongUntil ends every wait for the other voters' flushes in this term; see noteFutileCampaign.
+	prolongUntil Monotonic
 	// noSpace is true if the caller has reported a full disk, at noSpaceSince.
 	noSpace      bool
 	noSpaceSince Monotonic
