@@ -23,6 +23,15 @@ func ledByFirst(t *testing.T, size int) (*testCluster, *node.Group) {
 	return c, c.nodes["n1"].Group("log")
 }
 
+// awaitCatalog waits until every running node can read and change the catalog.
+func (c *testCluster) awaitCatalog() {
+	c.t.Helper()
+	for id, n := range c.nodes {
+		_, err := n.ReadCluster(testContext(c.t))
+		require.NoError(c.t, err, id)
+	}
+}
+
 // join starts a node that is no member yet.
 func (c *testCluster) join(id raft.NodeID) *node.Node {
 	opts := c.options(id)
@@ -68,12 +77,15 @@ func TestAChangeThatLeavesNoReachableMajorityIsRefused(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				cluster, g := ledByFirst(t, c.size)
+				cluster.awaitCatalog() // It begins only while all nodes run.
 				dead := cluster.peers[c.size-1].ID
 				time.Sleep(c.before)
 				cluster.stop(dead)
 				time.Sleep(c.after)
 				requireRefused(t, g, "no answer from "+string(dead), c.changes...)
 
+				// A removal also waits for the catalog, which may still be replacing the dead node as its leader.
+				cluster.awaitCatalog()
 				began := time.Now()
 				entry, err := g.ChangeMembers(testContext(t), []node.MemberChange{remove(dead)}, nil)
 				require.NoError(t, err)
