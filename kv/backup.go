@@ -114,6 +114,9 @@ type RestoreOptions struct {
 // backup has no leases, or the store can't support them, keys are restored without leases, and those
 // of locks and elections are omitted.
 //
+// A row of a table (package kv/table) keeps the migrations that it had had, and gets the others when it is read. An
+// export that has rows of a table with migrations is refused unless it has the table's catalog.
+//
 // A backup has no streams, so Restore does not change the store's consumers (package kv/stream). It
 // restores only those that are missing although the store still has their streams.
 //

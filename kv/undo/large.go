@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/ledgerkv/ledgerkv/internal/table/tablecatalog"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -36,8 +35,6 @@ func (w *writer) putLarge(ctx context.Context, c *edit) (done bool, _ error) {
 
 // omitTooLarge notes an item beside which no guard fits. The undo fails after its other changes.
 func (w *writer) omitTooLarge(c *edit, cause error) {
-	table, _ := tablecatalog.Classify(c.Key)
-	w.conflicted[table] = true
 	if w.tooLarge == nil {
 		w.tooLarge = fmt.Errorf("the value of %.200q is too large to write with a check for concurrent writes; "+
 			"first put the past value that a dry run reports: %w", c.Key, cause)

@@ -47,7 +47,7 @@ func TestALargeValueNeverOverwritesAConcurrentWrite(t *testing.T) {
 				require.NoError(t, err)
 			}}
 			w := writer{db: db, tables: tablecatalog.NewGuard(s, 0, nil), opts: new(Options),
-				result: Result{Keys: map[Action]uint64{}}, conflicted: map[string]bool{}}
+				result: Result{Keys: map[Action]uint64{}}}
 			past := &model.Item{Value: make([]byte, s.Group().MaxBody()-len(key)-test.spare)}
 			change := Change{Action: Update, Key: key, Past: past, Current: &model.Item{ModRevision: seen}}
 			require.NoError(t, w.write(ctx, []*edit{{Change: change}}), name)

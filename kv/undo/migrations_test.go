@@ -2,6 +2,7 @@ package undo_test
 
 import (
 	"errors"
+	"fmt"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -103,4 +104,147 @@ func TestTheRowsOfADroppedTableAreNotMigratedAgain(t *testing.T) {
 			})
 		})
 	}
+}
+
+func (f *fixture) undoWith(opts undo.Options) {
+	f.t.Helper()
+	_, err := undo.Prefix(f.ctx, f.store, opts)
+	require.NoError(f.t, err)
+}
+
+func TestARowWithItsPastValueGetsItsPastMeaning(t *testing.T) {
+	run(t, 1, nil, func(t *testing.T, f *fixture) {
+		f.putOld(2)
+		good := f.write("other=1")
+		require.NoError(t, f.prepareMigrated().On(f.store).Put(f.ctx, 1, "x"))
+		f.undoWith(undo.Options{Table: "t", Fields: []string{"1"}, Revision: good, Overwrite: true})
+		f.requireMigratedOnce(2)
+	})
+}
+
+func TestARecordThatWasDeletedByMistakeReturnsAsItWas(t *testing.T) {
+	for _, way := range []string{"delete", "prefix"} {
+		t.Run(way, func(t *testing.T) {
+			run(t, 1, nil, func(t *testing.T, f *fixture) {
+				old := f.putOld(2)
+				f.prepareMigrated()
+				require.NoError(t, old.On(f.store).Put(f.ctx, 2, "x"))
+				good := f.write("other=1")
+				_, err := f.store.DeletePrefix(f.ctx, []byte("t/migration/"))
+				require.NoError(t, err)
+				_, err = undo.Prefix(f.ctx, f.store, undo.Options{All: true, Revision: good})
+				require.ErrorContains(t, err, "first undo t/migration/")
+				opts := undo.Options{Prefix: []byte("t/migration/"), Revision: good}
+				if way == "delete" {
+					d, _ := f.parts()
+					opts = undo.Options{Delete: d.ID}
+				}
+				f.undoWith(opts)
+				f.requireMigratedOnce(3)
+			})
+		})
+	}
+}
+
+func TestAnUndoToBeforeATableRemovesItsMigrationsAfterItsRows(t *testing.T) {
+	run(t, 1, nil, func(t *testing.T, f *fixture) {
+		good := f.write("other=1")
+		old := f.putOld(2)
+		f.prepareMigrated()
+		require.NoError(t, old.On(f.store).Put(f.ctx, 2, "x"))
+		f.undoWith(undo.Options{All: true, Revision: good, Overwrite: true})
+		require.Equal(t, "other=1", f.content(""))
+	})
+}
+
+func TestARestoreKeepsAMigrationThatANewerRowHasHad(t *testing.T) {
+	run(t, 1, nil, func(t *testing.T, f *fixture) {
+		s := newShop(f, 1, 2, false)
+		before := s.now()
+		prices, _ := s.version(-1)
+		require.NoError(t, table.Prepare(f.ctx, f.store, prices))
+		require.NoError(t, prices.On(f.store).Put(f.ctx, 7, price{Euros: 7, Cents: 700, Had: "ab"}))
+		s.checkDuring(func() {
+			done, err := s.restore(before.file, nothing)
+			require.NoError(t, err)
+			require.Equal(t, []string{"t"}, done.MixedTables)
+			// The old version must still know to keep the newer field.
+			require.NoError(t, s.old.On(f.store).Put(f.ctx, 7, oldPrice{Euros: 7, Had: "ab", Pad: "new"}))
+		})
+	})
+}
+
+func TestRowsFromBeforeAChangeOfTypeAreConverted(t *testing.T) {
+	type amount struct{ Value int }
+	type text struct{ Value string }
+	converted := func() *table.Table[int, text] {
+		return table.Convert(table.New[int, text]("t"), "text", func(_ int, a amount) (text, error) {
+			return text{fmt.Sprint(a.Value)}, nil
+		})
+	}
+	for _, way := range []string{"one row", "all", "restore"} {
+		t.Run(way, func(t *testing.T) {
+			run(t, 1, nil, func(t *testing.T, f *fixture) {
+				require.NoError(t, table.New[int, amount]("t").On(f.store).Put(f.ctx, 1, amount{5}))
+				s := &shop{fixture: f}
+				before := s.now()
+				running := converted()
+				require.NoError(t, table.Prepare(f.ctx, f.store, running))
+				require.NoError(t, running.On(f.store).Put(f.ctx, 2, text{"newer"}))
+				switch way {
+				case "one row":
+					one := []string{"1"}
+					f.undoWith(undo.Options{Table: "t", Fields: one, Revision: before.revision, Overwrite: true})
+				case "all":
+					f.undoWith(undo.Options{All: true, Revision: before.revision, Overwrite: true})
+					require.NoError(t, table.New[int, amount]("t").On(f.store).Put(f.ctx, 1, amount{5}))
+				default:
+					_, err := s.restore(before.file, nothing)
+					require.NoError(t, err)
+				}
+				for _, program := range []*table.Table[int, text]{converted(), running} {
+					require.NoError(t, table.Prepare(f.ctx, f.store, program))
+					row, err := program.On(f.store).Get(f.ctx, 1)
+					require.NoError(t, err)
+					require.Equal(t, text{"5"}, row)
+				}
+			})
+		})
+	}
+}
+
+func TestAnExportOfRowsWithoutTheirMigrationsIsRefused(t *testing.T) {
+	run(t, 1, nil, func(t *testing.T, f *fixture) {
+		f.putOld(1)
+		f.prepareMigrated()
+		before := f.content("")
+		s := &shop{fixture: f}
+		_, err := s.restore(`{"items":[{"key":"t/row/0","value":""}],"count":1,"more":false}`, nothing)
+		require.ErrorContains(t, err, "restore an export of all of t/")
+		require.Equal(t, before, f.content(""))
+	})
+}
+
+func TestARestoreOverRowsWithoutACatalogIsRefused(t *testing.T) {
+	run(t, 1, nil, func(t *testing.T, f *fixture) {
+		f.putOld(1)
+		f.prepareMigrated()
+		s := &shop{fixture: f}
+		backup := s.now()
+		f.write("t/catalog t/migration/")
+		_, err := s.restore(backup.file, nothing)
+		require.ErrorContains(t, err, "or delete t/row/")
+		f.undoWith(undo.Options{All: true, Revision: backup.revision, ReviveAll: true})
+		f.requireMigratedOnce(1)
+	})
+}
+
+func TestTheRowsOfADroppedTableReturnWithItsCatalog(t *testing.T) {
+	run(t, 1, nil, func(t *testing.T, f *fixture) {
+		f.putOld(1)
+		good := f.write("other=1")
+		f.write("t/")
+		f.undoWith(undo.Options{Prefix: []byte("t/row/"), Revision: good})
+		require.NotEmpty(t, f.content("t/catalog"))
+	})
 }

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/table/tablecatalog"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -24,7 +23,7 @@ type rowKeys struct {
 // Only the row is guarded. That is enough because its other keys change only with it, or with the catalog.
 func (p *plan) completeRow(ctx context.Context, t *table, e *edit, pastLease model.LeaseID, seen model.Revision) error {
 	keys := rowKeys{wanted: map[string][]byte{}, present: map[string]bool{}}
-	for _, dir := range []string{"/due/", "/ttl/", "/migration/" + tablecatalog.MarksDir} {
+	for _, dir := range []string{"/due/", "/ttl/"} {
 		key := append([]byte(t.name+dir), t.rowKey(e.Key)...)
 		then, now, err := p.findBoth(ctx, t, t.name+dir, key, seen)
 		if err != nil {
@@ -36,19 +35,9 @@ func (p *plan) completeRow(ctx context.Context, t *table, e *edit, pastLease mod
 		case dir == "/due/" && e.Past.Lease != 0 && !parseDeadline(then).After(time.Now()):
 			e.Action = SkipLeaseEnded // It shares a lease with rows that expire later.
 			return nil
-		case pastLease != 0 && e.Past.Lease == 0 && (dir == "/due/" || dir == "/ttl/"): // It is being detached.
+		case pastLease != 0 && e.Past.Lease == 0: // It is being detached.
 		default:
 			keys.wanted[string(key)] = then.Value
-		}
-	}
-	markKey := t.name + "/migration/" + tablecatalog.MarksDir + string(t.rowKey(e.Key))
-	if e.Past != nil && len(markKey) <= kvlimit.MaxKeyBytes {
-		mark, err := p.markFor(t, e.Past, keys.wanted[markKey])
-		if err != nil {
-			return err
-		}
-		if mark != nil {
-			keys.wanted[markKey] = mark
 		}
 	}
 	for _, x := range t.indexes {

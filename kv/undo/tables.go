@@ -32,8 +32,11 @@ type table struct {
 	// now is the present catalog. indexes are those of its indexes in which rows get their past entries.
 	now     tablecatalog.Catalog
 	indexes []index
-	// passesThen and passesNow are the migrations in the past state, and those that the table has after the undo.
-	passesThen, passesNow passes
+	// passesThen and passesNow are the past and the present records. migrates is set if rows may have had a migration.
+	passesThen, passesNow tablecatalog.Passes
+	migrates              bool
+	// exists is set if the table has a catalog now, and sameStamp if that shows no change of the records since.
+	exists, sameStamp bool
 	// stages are the states before the past one from which rows return, oldest first.
 	stages []stage
 	// lacking has the hashes of the row keys that have lost an index key.
@@ -93,25 +96,24 @@ func (p *plan) openTable(ctx context.Context, name string) (*table, error) {
 	if p.opts.Delete != "" {
 		t.stages = p.trace.target.stages[name]
 	}
+	var nowItem *model.Item
+	if t.now, nowItem, err = readCatalog(ctx, p.cluster, name, model.Latest); err != nil && !isDenied(err) {
+		return nil, err
+	}
+	t.exists = nowItem != nil
+	if err := p.readMigrations(ctx, t, past, t.now); err != nil {
+		return nil, err
+	}
+	if !t.exists {
+		p.tables.Survey(*pastItem) // Without a catalog, nothing would show which migrations the rows have had.
+	}
 	if !t.byRow && (p.opts.Overwrite || p.byKey[name] || !p.opts.selectsWholeRows(name)) {
 		return t, nil
 	}
 	_, err = p.cluster.Range(ctx, model.RangeOptions{Prefix: []byte(name + "/"), KeysOnly: true, Limit: 1})
-	var nowItem *model.Item
-	if err == nil {
-		t.now, nowItem, err = readCatalog(ctx, p.cluster, name, model.Latest)
-	}
-	revertsMigrations := p.opts.Overwrite && len(p.opts.Fields) == 0 && nowItem != nil
-	if err == nil && !revertsMigrations {
-		t.passesThen, err = readPasses(ctx, p.past, name, p.result.Revision)
-	}
-	if err == nil && !revertsMigrations {
-		t.passesNow, err = readPasses(ctx, p.cluster, name, model.Latest)
-	}
-	takesEntries, samePasses := t.now.CanTakeEntries(past), t.passesThen.equal(t.passesNow)
+	takesEntries := t.now.CanTakeEntries(past)
 	for _, s := range t.stages {
 		takesEntries = takesEntries && t.now.CanTakeEntries(s.catalog)
-		samePasses = samePasses && s.passes.equal(t.passesNow)
 	}
 	switch {
 	case isDenied(err) && !t.byRow: // The caller may have rights on the rows and the catalog alone.
@@ -126,13 +128,6 @@ func (p *plan) openTable(ctx context.Context, name string) (*table, error) {
 		}
 		slices.SortFunc(t.indexes, func(a, b index) int { return bytes.Compare([]byte(a.Prefix), []byte(b.Prefix)) })
 		p.tables.Keep(name, t.now)
-	case nowItem == nil && t.byRow:
-		p.tables.Survey(*pastItem) // The rows need a catalog.
-	case nowItem != nil && !samePasses: // The indexes will be rebuilt, but the rows need marks.
-		t.byRow = true
-	}
-	if t.byRow {
-		p.tables.AnnounceMarks(name)
 	}
 	return t, nil
 }
@@ -198,8 +193,6 @@ func (p *plan) goesWithRow(ctx context.Context, t *table, past *model.Item) (boo
 	case "ttl", "due": // If the row is still the same, this key was deleted by itself.
 		then, now, err := p.findBoth(ctx, t, t.name+"/row/", append([]byte(t.name+"/row/"), rest...), 0)
 		return then == nil || !same(then, now), err
-	case "migration":
-		return bytes.HasPrefix(rest, []byte(tablecatalog.MarksDir)), nil
 	}
 	return false, nil
 }

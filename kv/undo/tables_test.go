@@ -87,14 +87,21 @@ func TestMigrationRecordsStayUnlessAllRowsGoBack(t *testing.T) {
 		require.NoError(t, err)
 		require.Empty(t, f.content("a/t/migration/"))
 
-		f.write("a/t/migration/m=done " + marker)
-		opts := undo.Options{All: true, Revision: good, Overwrite: true, OnChange: func(undo.Change) error {
-			f.write("a/t/row/1=concurrent")
-			return nil
+		f.putOld(2)
+		good = f.write("other=1")
+		rows := f.prepareMigrated()
+		f.write(marker)
+		opts := undo.Options{All: true, Revision: good, Overwrite: true, OnChange: func(c undo.Change) error {
+			if c.Action != undo.SkipLock {
+				return nil
+			}
+			return rows.On(f.store).Put(f.ctx, 1, "x+")
 		}}
-		_, err = undo.Prefix(f.ctx, f.store, opts)
+		done, err := undo.Prefix(f.ctx, f.store, opts)
 		require.NoError(t, err)
-		require.Equal(t, "a/t/migration/m=done", f.content("a/t/migration/"))
+		require.EqualValues(t, 2, done.Keys[undo.SkipConflict], "the row and the record")
+		require.NotEmpty(t, f.content("t/migration/more"))
+		f.requireMigratedOnce(2)
 	})
 }
 

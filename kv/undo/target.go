@@ -34,7 +34,7 @@ type target struct {
 type stage struct {
 	until   model.Revision
 	catalog tablecatalog.Catalog
-	passes  passes
+	passes  tablecatalog.Passes
 }
 
 func (g *target) covers(key []byte) bool { return covers(g.prefixes, key) }
@@ -87,7 +87,7 @@ func (g *target) endStage(n notes, table string, revision model.Revision) (err e
 	if s.catalog, _, err = readCatalog(ctx, n, table, model.Latest); err != nil {
 		return err
 	}
-	s.passes, err = readPasses(ctx, n, table, model.Latest)
+	s.passes, err = tablecatalog.ReadPasses(ctx, n, table, model.Latest)
 	g.stages[table] = append(g.stages[table], s)
 	return err
 }

@@ -246,7 +246,10 @@ type Result struct {
 // not possible if the table was dropped or has built an index since, nor with Overwrite and a prefix. Prefix then
 // marks the indexes for rebuilding, unless the whole table returns to its past state.
 // The table's catalog is merged with its past value rather than replaced
-// or deleted. If the prefix selects all rows of a table, its migration records are restored too.
+// or deleted.
+//
+// A row returns with the migrations that it had had, and gets the others when it is read. With Overwrite and all rows
+// of a table, the later migrations are then forgotten, unless another client has written or migrated a row meanwhile.
 //
 // The counter of table.NextID never goes back. If it was deleted, it returns with the highest ID in the store's log
 // and in opts.Archive. Without the admin right for the log, that may be only its past value.
@@ -283,7 +286,7 @@ func restore(ctx context.Context, c cluster, opts Options) (Result, error) {
 		p.result.Keys = p.planned
 		return p.result, err
 	}
-	w := writer{db: c, tables: p.tables, opts: &opts, result: p.result, conflicted: map[string]bool{}}
+	w := writer{db: c, tables: p.tables, opts: &opts, result: p.result}
 	if opts.DryRun {
 		err = p.each(w.report)
 		return w.result, err

@@ -45,8 +45,6 @@ type writer struct {
 	mayWait bool
 	// inSteps is set once the changes have exceeded one transaction.
 	inSteps bool
-	// conflicted has the tables in which a key was skipped because another client has written it.
-	conflicted map[string]bool
 	// tooLarge is the error of the first item that could not be written with a guard.
 	tooLarge error
 }
@@ -54,20 +52,27 @@ type writer struct {
 // apply first makes the changes that need no more space, so that a quota which held the past state
 // is not exceeded on the way to it.
 func (w *writer) apply(ctx context.Context, p *plan) error {
-	var migrations, consumers []*edit
+	var consumers, catalogs []*edit
+	records := map[string][]*edit{}
 	w.shared = map[string]bool{}
 	w.granted = map[model.LeaseID]bool{}
 	w.mayWait = w.opts.Overwrite
+	if err := w.repair(ctx, p); err != nil {
+		return err
+	}
 	for _, growing := range []bool{false, true} {
 		err := p.each(func(c *edit) error {
-			_, migration := tablecatalog.Classify(c.Key)
+			table, isRecord := tablecatalog.Classify(c.Key)
 			switch {
-			case c.grows() != growing:
+			case c.grows() != growing, c.Repairs && c.Action.writes():
 				return nil
 			case !c.Action.writes():
 				return w.report(c)
-			case migration && w.opts.Overwrite: // Otherwise it is missing, and must return before the rows that had it.
-				migrations = append(migrations, c)
+			case isRecord:
+				records[table] = append(records[table], c)
+				return nil
+			case c.deletesMigratedTable():
+				catalogs = append(catalogs, c)
 				return nil
 			case consumerkeys.IsRecord(c.Key):
 				consumers = append(consumers, c)
@@ -90,8 +95,13 @@ func (w *writer) apply(ctx context.Context, p *plan) error {
 	if err := w.retryWaiting(ctx); err != nil {
 		return err
 	}
-	if err := w.revertMigrations(ctx, migrations); err != nil {
+	if err := w.moveMigrations(ctx, records); err != nil {
 		return err
+	}
+	for _, c := range catalogs {
+		if err := w.deleteCatalog(ctx, c); err != nil {
+			return err
+		}
 	}
 	if w.opts.Table != "" { // Only rows were compared, which proves nothing about marked indexes.
 		return w.tooLarge
@@ -117,20 +127,6 @@ func (w *writer) retryWaiting(ctx context.Context) error {
 		w.mayWait = len(w.waiting) < len(rows)
 	}
 	return nil
-}
-
-// revertMigrations changes the records of migrations. It runs last, and skips tables whose rows have not
-// all gone back, so that no row is migrated twice.
-func (w *writer) revertMigrations(ctx context.Context, changes []*edit) (err error) {
-	for i := 0; i < len(changes) && err == nil; i++ {
-		if table, _ := tablecatalog.Classify(changes[i].Key); w.conflicted[table] && changes[i].Current != nil {
-			changes[i].Action = SkipConflict
-			err = w.report(changes[i])
-		} else {
-			err = w.write(ctx, changes[i:i+1])
-		}
-	}
-	return err
 }
 
 func (c *edit) grows() bool {
@@ -311,8 +307,6 @@ func (w *writer) settle(ctx context.Context, c *edit, refusal error) error {
 		c.Action = SkipDuplicate
 	default:
 		c.Action = SkipConflict
-		table, _ := tablecatalog.Classify(c.Key)
-		w.conflicted[table] = true
 	}
 	return nil
 }
@@ -321,9 +315,6 @@ func (w *writer) report(c *edit) error {
 	w.result.Keys[c.Action]++
 	if c.Lost || c.Action == SkipDuplicate || c.Action == SkipDeadlineUnknown {
 		w.result.Lost++
-	}
-	if table, _ := tablecatalog.Classify(c.Key); c.Action == SkipDuplicate && c.Current != nil {
-		w.conflicted[table] = true
 	}
 	if w.opts.OnChange == nil {
 		return nil

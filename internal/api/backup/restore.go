@@ -84,7 +84,7 @@ type Restored struct {
 	Unreplaced []string
 	// UnknownTTLs is the number of keys that had a lease whose TTL is not in the file.
 	UnknownTTLs uint64
-	// MixedTables have restored rows from before a migration, and other rows from after it.
+	// MixedTables keep a migration that the backup lacks, because rows that were not replaced have had it.
 	MixedTables []string
 }
 
@@ -124,8 +124,8 @@ func (r *Restored) Warnings() (all []string) {
 		all = append(all, fmt.Sprintf("the backup has no TTLs, so %d keys %s", r.UnknownTTLs, permanent))
 	}
 	for _, name := range r.MixedTables {
-		all = append(all, fmt.Sprintf("table %s now has rows from before and after a migration, which will not "+
-			"run again; declare a new migration for the restored rows", name))
+		all = append(all, fmt.Sprintf("table %s has newer rows, so it keeps a migration that the backup lacks; "+
+			"the restored rows get it when they are read", name))
 	}
 	return all
 }
@@ -178,6 +178,8 @@ type restore struct {
 	lost consumerkeys.Lost
 	// omitted is the number of items that are not restored.
 	omitted uint64
+	// carried is the number of items that tables writes with others, or at the end.
+	carried uint64
 	result  Restored
 }
 
@@ -189,6 +191,9 @@ func (r *restore) from(ctx context.Context, s *source) error {
 	}
 	if err == nil {
 		err = r.findLostConsumers(ctx, &all)
+	}
+	if err == nil {
+		err = r.tables.CheckSource(ctx, all.isExport())
 	}
 	if err == nil {
 		err = r.raise(ctx, &all)
@@ -315,7 +320,7 @@ func (r *restore) putOthers(ctx context.Context, s *source, all *survey) error {
 	if err == nil {
 		err = r.flush(ctx)
 	}
-	if err == nil && (r.result.Keys+r.omitted != all.items || again.checksums != all.checksums) {
+	if err == nil && (r.result.Keys+r.omitted+r.carried != all.items || again.checksums != all.checksums) {
 		err = fmt.Errorf("%s has changed meanwhile: it had %d keys when it was checked", s.name, all.items)
 	}
 	return err
@@ -323,9 +328,10 @@ func (r *restore) putOthers(ctx context.Context, s *source, all *survey) error {
 
 // finishTables makes the migration records and the indexes' states match the restored rows.
 func (r *restore) finishTables(ctx context.Context, all *survey) (err error) {
-	if r.result.MixedTables, err = r.tables.RevertMigrations(ctx, all.isExport()); err != nil {
+	if r.result.MixedTables, err = r.tables.RestoreMigrations(ctx, all.isExport()); err != nil {
 		return err
 	}
+	r.result.Keys += r.carried
 	if all.isExport() || all.checksums.check() != nil { // The file's own indexes may not match its rows.
 		return nil
 	}
@@ -351,6 +357,10 @@ func (r *restore) putLargest(ctx context.Context, item *readItem) error {
 func (r *restore) add(ctx context.Context, item *readItem) error {
 	if r.omitsConsumerKey(item) || r.omitsLock(item) {
 		r.omitted++
+		return nil
+	}
+	if r.tables.Carries(item.key) {
+		r.carried++
 		return nil
 	}
 	op, size := model.Put(item.key, item.value), item.size()

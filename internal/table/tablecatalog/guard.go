@@ -2,7 +2,6 @@ package tablecatalog
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -20,7 +19,7 @@ var errUncertain = fault.New(fault.Uncertain, "tablecatalog: the outcome of the 
 // Guard writes keys from a source, such as a backup, without leaving an index that disagrees with
 // its rows. Each transaction that writes to a table also marks the table's indexes for rebuilding.
 // So the caller may crash, and others may write or rebuild, at any time. Unmark removes the marks
-// that turn out to be unnecessary.
+// that turn out to be unnecessary. A row also keeps the migrations that it has had; see carry.go.
 //
 // A Guard is not safe for concurrent use.
 type Guard struct {
@@ -29,14 +28,10 @@ type Guard struct {
 	denied  func(error) bool
 	// tables lacks the names that are not known to have a catalog key in the source or the store.
 	tables map[string]*table
-	// migrations has the keys of the source's migration records.
-	migrations map[string]bool
+	// origins has the migrations of the source, by table.
+	origins map[string]*origin
 	// kept has the indexes that the caller maintains, by table; see Keep.
 	kept map[string]map[string]Index
-	// announces has the tables that were passed to AnnounceMarks.
-	announces map[string]bool
-	// began is the revision of the first transaction that is known to have succeeded.
-	began model.Revision
 }
 
 // table is what a Guard knows about one table.
@@ -51,21 +46,25 @@ type table struct {
 	expected digest
 	// written and rowsWritten are set once a write of any key, or of a row, was attempted.
 	written, rowsWritten bool
+	// passes are the store's records, as of revision or later. It is nil until they are read.
+	passes Passes
+	// moving is set once a pass has advanced between two writes. The later ones don't depend on where it is.
+	moving bool
 }
 
 // NewGuard returns a Guard for a store. Unless timeout is 0, it limits each request of Unmark and
-// RevertMigrations. denied, if not nil, recognizes the errors for missing rights.
+// MoveMigrations. denied, if not nil, recognizes the errors for missing rights.
 func NewGuard(db model.DB, timeout time.Duration, denied func(error) bool) *Guard {
 	return &Guard{
 		db: db, timeout: timeout, denied: denied,
-		tables: map[string]*table{}, migrations: map[string]bool{},
-		kept: map[string]map[string]Index{}, announces: map[string]bool{},
+		tables: map[string]*table{}, origins: map[string]*origin{}, kept: map[string]map[string]Index{},
 	}
 }
 
 func (g *Guard) isDenied(err error) bool { return err != nil && g.denied != nil && g.denied(err) }
 
-// Survey notes an item of the source. Call it for all items before the first write.
+// Survey notes an item of the source. Call it for all items before the first write. The marks of
+// migrations stay in memory.
 func (g *Guard) Survey(item model.Item) {
 	switch k := splitKey(item.Key); {
 	case k.isCatalog():
@@ -73,7 +72,11 @@ func (g *Guard) Survey(item model.Item) {
 			g.tables[k.table] = &table{source: source}
 		}
 	case k.isMigration():
-		g.migrations[string(item.Key)] = true
+		g.originOf(k.table).passes.Add(item)
+	case k.isMark():
+		g.originOf(k.table).marks[string(k.rest[len(MarksDir):])] = append([]byte{}, item.Value...)
+	case k.section == "row":
+		g.originOf(k.table) // for CheckSource
 	}
 }
 
@@ -109,8 +112,11 @@ func (g *Guard) markAround(ctx context.Context, op model.Op, write func() error)
 	if _, err := g.refresh(ctx, k.table); err != nil {
 		return err
 	}
-	// An empty store has to stay empty if it refuses the write.
-	if t := g.tables[k.table]; t != nil && (t.current != nil || t.denial != nil) {
+	if err := g.checkUnmarked(ctx, op); err != nil {
+		return err
+	}
+	// An empty store has to stay empty if it refuses the write. But no row may precede the records of its migrations.
+	if t := g.tables[k.table]; t != nil && (t.current != nil || t.denial != nil || len(g.originOf(k.table).passes) > 0) {
 		if err := g.mark(ctx, k); err != nil {
 			return err
 		}
@@ -131,7 +137,7 @@ func (g *Guard) mark(ctx context.Context, k tableKey) error {
 	}
 }
 
-// keyWrite is a put or a delete of a catalog, a row or an index key.
+// keyWrite is a put or a delete of a catalog, a row, an index key, or a migration's record or mark.
 type keyWrite struct {
 	tableKey
 	put   bool
@@ -141,7 +147,7 @@ type keyWrite struct {
 func writesByTable(ops []model.Op) map[string][]keyWrite {
 	writes := map[string][]keyWrite{}
 	for i := range ops {
-		if k := splitKey(ops[i].Key); k.isCatalog() || k.isContent() {
+		if k := splitKey(ops[i].Key); k.isCatalog() || k.isContent() || k.isMigration() || k.isMark() {
 			writes[k.table] = append(writes[k.table], keyWrite{k, ops[i].Kind == model.OpPut, ops[i].Value})
 		}
 	}
@@ -156,13 +162,21 @@ func (g *Guard) commit(
 		if err := g.checkRights(writes); err != nil {
 			return false, err
 		}
-		txn, catalogs := g.withMarks(compares, ops, writes)
+		for name := range writes {
+			if err := g.knowPasses(ctx, name); err != nil {
+				return false, err
+			}
+		}
+		txn, catalogs, err := g.withMarks(compares, ops, writes)
+		if err != nil {
+			return false, err
+		}
 		result, err := g.db.Txn(ctx, txn)
 		if err != nil && !g.isDenied(err) {
 			return false, err
 		}
 		if result.Succeeded {
-			g.began = cmp.Or(g.began, result.Revision)
+			g.forgetWrittenPasses(txn.Success)
 			for t, c := range catalogs {
 				t.current = c
 				t.revision = result.Revision
@@ -171,7 +185,7 @@ func (g *Guard) commit(
 		}
 		outdated := false
 		for name := range writes {
-			changed, err := g.refresh(ctx, name)
+			changed, err := g.recheck(ctx, name)
 			if err != nil {
 				return false, err
 			}
@@ -181,6 +195,26 @@ func (g *Guard) commit(
 			return false, err
 		}
 	}
+}
+
+func (g *Guard) forgetWrittenPasses(ops []model.Op) {
+	for _, op := range ops {
+		if k := splitKey(op.Key); k.isMigration() && g.tables[k.table] != nil {
+			g.tables[k.table].passes = nil
+		}
+	}
+}
+
+// recheck reports whether a transaction may have failed because a table's catalog or records have changed.
+func (g *Guard) recheck(ctx context.Context, name string) (changed bool, err error) {
+	changed, err = g.refresh(ctx, name)
+	t := g.tables[name]
+	if changed || err != nil || !t.exists() || len(t.passes)+len(g.originOf(name).passes) == 0 {
+		return changed, err
+	}
+	changed, err = g.readPasses(ctx, name)
+	t.moving = t.moving || changed
+	return changed, err
 }
 
 // checkRights refuses writes that could invalidate the indexes of a catalog that the caller can't read.
@@ -198,11 +232,12 @@ func (g *Guard) checkRights(writes map[string][]keyWrite) error {
 // withMarks returns the transaction to send, and the catalogs that it puts.
 func (g *Guard) withMarks(
 	compares []model.Compare, ops []model.Op, writes map[string][]keyWrite,
-) (model.Txn, map[*table]*stored) {
+) (model.Txn, map[*table]*stored, error) {
 	var unchanged []model.Compare
 	var marks []model.Op
 	catalogs := map[*table]*stored{}
 	merged := map[string]bool{}
+	replaced := map[string]bool{}
 	for _, name := range slices.Sorted(maps.Keys(writes)) {
 		t := g.tables[name]
 		if t == nil {
@@ -214,15 +249,24 @@ func (g *Guard) withMarks(
 		key := catalogKey(name)
 		unchanged = append(unchanged, model.ModRevision(key).Equals(t.revision))
 		next := t.current
-		if !g.keeps(name, t) {
+		changesTable := func(w keyWrite) bool { return w.section != "migration" || t.current == nil }
+		if !g.keeps(name, t) && slices.ContainsFunc(writes[name], changesTable) {
 			next = t.prepare(writes[name])
-		}
-		if g.announces[name] {
-			next = withMarkedRecord(next, name, ops)
 		}
 		if next == nil {
 			continue
 		}
+		c, err := g.carry(name, t, ops)
+		if err != nil {
+			return model.Txn{}, nil, err
+		}
+		unchanged = append(unchanged, c.compares...)
+		marks = append(marks, c.ops...)
+		for _, op := range c.ops {
+			replaced[string(op.Key)] = true
+		}
+		next = g.withMigrations(name, t, next, c.passes, slices.Concat(ops, c.ops))
+		replaced[string(key)] = true
 		merged[string(key)] = true
 		// Putting an unchanged catalog stops the unmarkInSteps of another Guard.
 		if t.current == nil || !bytes.Equal(next.data, t.current.data) || next.hasInvalid() {
@@ -237,8 +281,8 @@ func (g *Guard) withMarks(
 		// A catalog is merged with the stored one, not copied, so the caller's condition on it doesn't apply.
 		return merged[string(c.Key)] || (k.isCatalog() && mergeable)
 	})
-	ops = slices.DeleteFunc(slices.Clone(ops), func(op model.Op) bool { return merged[string(op.Key)] })
-	return model.If(append(compares, unchanged...)...).Then(append(ops, marks...)...), catalogs
+	ops = slices.DeleteFunc(slices.Clone(ops), func(op model.Op) bool { return replaced[string(op.Key)] })
+	return model.If(append(compares, unchanged...)...).Then(append(ops, marks...)...), catalogs, nil
 }
 
 // prepare notes writes, and returns the catalog that has to accompany them. It returns nil if they
@@ -283,6 +327,7 @@ func (g *Guard) refresh(ctx context.Context, name string) (changed bool, _ error
 	}
 	t.current = recognize(item)
 	t.revision = item.ModRevision
+	t.passes = nil
 	t.denial = nil
 	if hidden {
 		t.denial = err
@@ -314,11 +359,23 @@ func (g *Guard) repeat(ctx context.Context, txn model.Txn) (model.TxnResult, err
 // scan visits the keys with a prefix, and returns the revision of the first page. It reads each page
 // at the newest revision, so that a compaction can't stop it.
 func (g *Guard) scan(ctx context.Context, prefix []byte, visit func(model.Item)) (first model.Revision, _ error) {
-	opts := model.RangeOptions{From: prefix, To: model.PrefixEnd(prefix), MaxBytes: 1 << 20}
+	return scanRange(ctx, g.readPage, model.RangeOptions{From: prefix, To: model.PrefixEnd(prefix)}, visit)
+}
+
+func (g *Guard) readPage(ctx context.Context, opts model.RangeOptions) (model.RangeResult, error) {
+	ctx, cancel := g.limit(ctx)
+	defer cancel()
+	return g.db.Range(ctx, opts)
+}
+
+// scanRange is scan for the bounds and the revision in opts.
+func scanRange(
+	ctx context.Context, read func(context.Context, model.RangeOptions) (model.RangeResult, error),
+	opts model.RangeOptions, visit func(model.Item),
+) (first model.Revision, _ error) {
+	opts.MaxBytes = 1 << 20
 	for {
-		limited, cancel := g.limit(ctx)
-		page, err := g.db.Range(limited, opts)
-		cancel()
+		page, err := read(ctx, opts)
 		if err != nil {
 			return 0, err
 		}

@@ -1,12 +1,6 @@
 package tablecatalog
 
-import (
-	"bytes"
-	"maps"
-	"slices"
-
-	"github.com/ledgerkv/ledgerkv/kv/model"
-)
+import "maps"
 
 // CanTakeEntries reports whether a row from the time of the catalog past can return to the table with the index entries
 // that it had then, so that no index needs a rebuild.
@@ -34,20 +28,4 @@ func (g *Guard) Keep(table string, c Catalog) { g.kept[table] = c.Indexes }
 func (g *Guard) keeps(name string, t *table) bool {
 	indexes, promised := g.kept[name]
 	return promised && t.current != nil && maps.Equal(indexes, t.current.Indexes)
-}
-
-// AnnounceMarks makes each transaction that puts a row's migration mark also set the table's MarkedRecord, without
-// which writers don't look for marks.
-func (g *Guard) AnnounceMarks(table string) { g.announces[table] = true }
-
-// withMarkedRecord returns the catalog, which may be nil, that has to accompany ops.
-func withMarkedRecord(c *stored, table string, ops []model.Op) *stored {
-	marks := append(migrationPrefix(table), MarksDir...)
-	putsMark := func(op model.Op) bool { return op.Kind == model.OpPut && bytes.HasPrefix(op.Key, marks) }
-	if c == nil || !slices.ContainsFunc(ops, putsMark) {
-		return c
-	}
-	next := c.Catalog
-	next.Fields = withMigrationRecords(c.Fields, map[string][]string{MarkedRecord: {"true"}})
-	return encodeLike(next, c)
 }

@@ -39,6 +39,16 @@ func (k tableKey) isMigration() bool {
 	return k.section == "migration" && CheckName(string(k.rest)) == nil
 }
 
+func (k tableKey) isMark() bool {
+	return k.section == "migration" && bytes.HasPrefix(k.rest, []byte(MarksDir))
+}
+
 func catalogKey(table string) []byte { return []byte(table + "/catalog") }
 
 func migrationPrefix(table string) []byte { return []byte(table + "/migration/") }
+
+func recordKey(table, migration string) []byte { return append(migrationPrefix(table), migration...) }
+
+func markKey(table string, rowKey []byte) []byte {
+	return slices.Concat(migrationPrefix(table), []byte(MarksDir), rowKey)
+}

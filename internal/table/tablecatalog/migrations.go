@@ -2,12 +2,9 @@ package tablecatalog
 
 import (
 	"context"
-	"fmt"
 	"maps"
-	"slices"
+	"strconv"
 	"strings"
-
-	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
 // These are records of Catalog.Fields.
@@ -35,40 +32,25 @@ func withMigrationRecords(fields, replaced map[string][]string) map[string][]str
 	return fields
 }
 
-// RevertMigrations deletes the migration records that the source lacks, in each table whose rows
-// came back. If the source is only a range of keys, that applies to the tables whose catalog it has:
-// the records sort between the catalog and the rows.
-//
-// A table that still has rows from before the first write keeps its records, because those rows must not
-// be migrated twice. RevertMigrations returns the names of such tables.
-func (g *Guard) RevertMigrations(ctx context.Context, onlyRange bool) (mixed []string, _ error) {
-	for _, name := range slices.Sorted(maps.Keys(g.tables)) {
-		if t := g.tables[name]; !t.rowsWritten || (onlyRange && t.source == nil) {
-			continue
-		}
-		var deletes []model.Op
-		_, err := g.scan(ctx, migrationPrefix(name), func(item model.Item) {
-			if splitKey(item.Key).isMigration() && !g.migrations[string(item.Key)] {
-				deletes = append(deletes, model.Delete(item.Key))
-			}
-		})
-		older := false
-		if err == nil && len(deletes) > 0 {
-			_, err = g.scan(ctx, []byte(name+"/row/"), func(row model.Item) {
-				older = older || row.ModRevision < g.began
-			})
-		}
-		if older {
-			mixed = append(mixed, name)
-		} else if err == nil && len(deletes) > 0 {
-			_, err = g.repeat(ctx, model.Do(deletes...))
-		}
-		if err != nil && !g.isDenied(err) {
-			return nil, fmt.Errorf("reverting the migration records of table %s: %w", name, err)
-		}
+// HasMigrations reports whether a migration has been announced to the table's writers.
+func (c Catalog) HasMigrations() bool { return len(c.Fields[MigrationsRecord]) > 0 }
+
+func (c Catalog) isMarked() bool { return len(c.Fields[MarkedRecord]) > 0 }
+
+// withRecord returns a copy with a record of Fields. An empty value removes it.
+func (c Catalog) withRecord(name string, value ...string) Catalog {
+	fields := map[string][]string{}
+	maps.Copy(fields, c.Fields)
+	fields[name] = value
+	if len(value) == 0 {
+		delete(fields, name)
 	}
-	return mixed, nil
+	c.Fields = fields
+	return c
 }
+
+// newStamp returns a MigrationsRecord that the table has not had: each earlier one is a revision before its catalog's.
+func (t *table) newStamp() string { return strconv.FormatUint(uint64(t.revision), 10) }
 
 // Classify returns the name of the table to which a key may belong, and whether the key is the record of a
 // migration. The name is empty for other keys.
