@@ -5,10 +5,13 @@ import (
 	"context"
 	"encoding/gob"
 	"encoding/json"
+	"maps"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/table/rowcodec"
+	"github.com/ledgerkv/ledgerkv/internal/table/tablecatalog"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/table"
 )
@@ -18,7 +21,7 @@ type packed[T any] struct{ V T }
 
 func (p packed[T]) MarshalBinary() ([]byte, error) {
 	if _, ok := any(p.V).(interface{ asJSON() }); ok {
-		return json.Marshal(p.V)
+		return json.Marshal(struct{ V T }(p))
 	}
 	var out bytes.Buffer
 	err := gob.NewEncoder(&out).Encode(p.V)
@@ -27,7 +30,7 @@ func (p packed[T]) MarshalBinary() ([]byte, error) {
 
 func (p *packed[T]) UnmarshalBinary(data []byte) error {
 	if json.Valid(data) {
-		return json.Unmarshal(data, &p.V)
+		return json.Unmarshal(data, (*struct{ V T })(p))
 	}
 	return gob.NewDecoder(bytes.NewReader(data)).Decode(&p.V)
 }
@@ -36,10 +39,15 @@ func (p *packed[T]) UnmarshalBinary(data []byte) error {
 type (
 	jsonPurse     purse
 	wideJSONPurse widePurse
+	retaggedPurse struct {
+		ID      int
+		Balance int `json:"cents"`
+	}
 )
 
 func (jsonPurse) asJSON()     {}
 func (wideJSONPurse) asJSON() {}
+func (retaggedPurse) asJSON() {}
 
 func TestAnOldVersionKeepsANewFieldInTheJSONOfItsMethods(t *testing.T) {
 	onEachDB(t, func(t *testing.T, ctx context.Context, db kv.DB) {
@@ -72,10 +80,41 @@ func TestAnOldVersionCannotEraseANewFieldThatMethodsStore(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, widePurse{1, 5, 500}, row.V)
 
-		erasing := table.Convert(purses[packed[purse]](nil), "erase", func(_ int, p packed[purse]) (packed[purse], error) {
-			return p, nil
-		})
+		same := func(_ int, p packed[purse]) (packed[purse], error) { return p, nil }
+		erasing := table.Convert(purses[packed[purse]](nil), "erase", same)
 		require.NoError(t, table.Prepare(ctx, db, erasing))
 		require.NoError(t, erasing.On(db).Put(ctx, 1, packed[purse]{purse{1, 6}}))
+	})
+}
+
+func TestARenamedFieldThatMethodsStoreIsRefused(t *testing.T) {
+	onEachDB(t, func(t *testing.T, ctx context.Context, db kv.DB) {
+		first := purses[packed[jsonPurse]](nil)
+		require.NoError(t, first.On(db).Put(ctx, 1, packed[jsonPurse]{jsonPurse{1, 500}}))
+		for name, renamed := range map[string]func() error{
+			"field": func() error { return table.Prepare(ctx, db, purses[packed[renamedPurse]](nil)) },
+			"field with a tag that the methods ignore": func() error {
+				return table.Prepare(ctx, db, purses[packed[taggedPurse]](nil))
+			},
+			"key": func() error {
+				_, err := purses[packed[retaggedPurse]](nil).On(db).Get(ctx, 1)
+				return err
+			},
+		} {
+			err := renamed()
+			require.ErrorIs(t, err, table.ErrEncodingMismatch, name)
+			require.ErrorContains(t, err, `removed=V.Balance"`, name)
+		}
+
+		// Release 0.12 has recorded only the paths.
+		c, err := tablecatalog.Parse([]byte(dump(t, db, "purses/catalog")["purses/catalog"]))
+		require.NoError(t, err)
+		maps.DeleteFunc(c.Fields, func(key string, _ []string) bool { return rowcodec.IsRecord(key) })
+		putRaw(t, db, "purses/catalog", string(c.Marshal()))
+		require.ErrorIs(t, table.Prepare(ctx, db, purses[packed[renamedPurse]](nil)), table.ErrEncodingMismatch)
+		require.NoError(t, table.Prepare(ctx, db, purses[packed[jsonPurse]](nil)), "an upgrade of the library")
+
+		require.NoError(t, table.Prepare(ctx, db, purses[packed[replacedPurse]](nil)), "a declared removal")
+		require.NoError(t, table.Prepare(ctx, db, purses[packed[jsonPurse]](nil)), "a rollback")
 	})
 }

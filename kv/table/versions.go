@@ -54,6 +54,9 @@ func (t *core) removes(path string) bool { return t.version().Removes(path) }
 // checkVersion fails if this program may take a stored field for a missing one, or for another. It applies to an empty
 // table too, because the last version may still write. It reads nothing unless a conversion is declared.
 func (t *core) checkVersion(from source, c catalog) error {
+	if err := t.checkWritten(from, c); err != nil {
+		return err
+	}
 	own := t.version()
 	if c.Admitted(own.Version) {
 		return nil // A rollback must always start.
@@ -86,6 +89,25 @@ func (t *core) checkVersion(from source, c catalog) error {
 		return fmt.Errorf("table %s: %w: %v", t.name, ErrEncodingMismatch, err)
 	}
 	return nil
+}
+
+// checkWritten is checkVersion for the names that marshaling methods write, which are no part of a version's identity.
+func (t *core) checkWritten(from source, c catalog) error {
+	builtin, ok := t.codec.(*rowcodec.Codec)
+	if !ok {
+		return nil
+	}
+	renamed := builtin.CheckWritten(c.Fields, c.WasRemoved)
+	if renamed == nil {
+		return nil
+	}
+	if own := t.version(); c.Admitted(own.Version) && own.Digest() != c.LastVersion().Digest() {
+		return nil // This is a rollback to a version that release 0.12 has admitted, without recording its names.
+	}
+	if sources, err := t.conversionSources(from); err != nil || len(sources) > 0 {
+		return err
+	}
+	return fmt.Errorf("table %s: %w: %v", t.name, ErrEncodingMismatch, renamed)
 }
 
 // compareFields returns the fields that this program adds, and if there are any, all recorded ones that it drops.
