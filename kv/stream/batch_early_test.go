@@ -383,21 +383,22 @@ func TestAFailedEarlyCommitKeepsTheReservation(t *testing.T) {
 
 func TestAnEarlyCommitDetachesNoRowFromItsLease(t *testing.T) {
 	both(t, func(f fixture) {
+		names := table.New[uint64, string]("names")
 		lease, err := f.db.Grant(f.ctx, time.Hour)
 		require.NoError(f, err)
-		require.NoError(f, owners.On(f.db).PutWith(f.ctx, 0, "leased", table.PutOptions{Lease: lease}))
+		require.NoError(f, names.On(f.db).PutWith(f.ctx, 0, "leased", table.PutOptions{Lease: lease}))
 		f.poll(15 * time.Millisecond)
 		f.publish(numbers(0, 3)...)
 		stop := f.start(stream.Options{}, func(tx *kv.Tx, msg stream.Message) error {
-			time.Sleep(time.Duration(msg.Offset) * 80 * time.Millisecond)
-			owners.Put(tx, msg.Offset, "eternal")
+			time.Sleep(time.Duration(msg.Offset) * time.Second)
+			names.Put(tx, msg.Offset, "eternal")
 			tx.Append("out", msg.Body)
 			return nil
 		})
 		f.await(failing)
 		stop()
-		owner, err := owners.On(f.db).Get(f.ctx, 0)
+		name, err := names.On(f.db).Get(f.ctx, 0)
 		require.NoError(f, err)
-		require.Equal(f, "leased", owner)
+		require.Equal(f, "leased", name)
 	})
 }

@@ -3,8 +3,6 @@ package table
 import (
 	"context"
 	"errors"
-	"fmt"
-	"runtime/debug"
 	"sync"
 	"sync/atomic"
 
@@ -43,16 +41,12 @@ func (t *task) start(ctx context.Context, db model.DB, owner *storeState, work f
 	t.tried.Store(true)
 	go func() {
 		defer t.end(run)
-		run.err = txscope.WhileOpen(context.WithoutCancel(ctx), db, work)
+		fault.Catch(&run.err, func() error { return txscope.WhileOpen(context.WithoutCancel(ctx), db, work) })
 	}()
 	return run
 }
 
-// end turns a panic of a migration or an index function into an error, because no caller could recover it.
 func (t *task) end(run *taskRun) {
-	if cause := recover(); cause != nil {
-		run.err = fmt.Errorf("panic: %s\n%s", fault.Text(cause), debug.Stack())
-	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.running = nil

@@ -2,6 +2,7 @@ package table_test
 
 import (
 	"context"
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -179,6 +180,12 @@ func TestAPanicInABackgroundBuildIsAnError(t *testing.T) {
 		fill(t, store, 1)
 		_, err := table.Index(newUsers(), "tag", func(u user) string { return u.Tags[0] }).Query().Count(ctx, store)
 		require.ErrorContains(t, err, "index out of range")
+		exits := func(user) string {
+			runtime.Goexit()
+			return ""
+		}
+		_, err = table.Index(newUsers(), "exits", exits).Query().Count(ctx, store)
+		require.ErrorContains(t, err, "Goexit")
 	})
 }
 
