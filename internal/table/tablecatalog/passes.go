@@ -66,6 +66,7 @@ func (p Passes) Add(record model.Item) {
 
 // Ranger reads keys, as a store does.
 type Ranger interface {
+	// Range returns one page.
 	Range(context.Context, model.RangeOptions) (model.RangeResult, error)
 }
 
