@@ -118,6 +118,8 @@ type progress struct {
 	// Begun is set once other programs have been told of a migration. Added has the fields that came with it.
 	Begun bool     `msgpack:"begun,omitempty"`
 	Added []string `msgpack:"added,omitempty"`
+	// Place is a migration's position among the declarations, from 1. Releases up to 0.12 leave it 0.
+	Place int `msgpack:"place,omitempty"`
 	// Earlier identifies the other builds, and versions of the row's type, that the table had had by then.
 	Earlier []string `msgpack:"earlier,omitempty"`
 	// Began is the revision after the one at which a migration was announced.

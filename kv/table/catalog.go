@@ -256,9 +256,8 @@ func (t *core) readEncoding(from *snapshot, written model.Revision) (below model
 		return 0, err
 	}
 	t.stateAt(from).rowsOnly.Store(false)
-	t.stateAt(from).noteUse(from.revision)
-	if migrationStamp(c) != "" {
-		t.stateAt(from).seeksDropped.Store(true)
+	if err := t.lookAtMigrations(from, c); err != nil {
+		return 0, err
 	}
 	if !mayBeStale(from) {
 		t.prepareSoon(from.ctx, from.db, c)

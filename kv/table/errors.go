@@ -1,6 +1,7 @@
 package table
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"reflect"
@@ -104,6 +105,9 @@ type rowError struct {
 
 // errorOfRow adds the table and the key of a row to an error.
 func (t *core) errorOfRow(storeKey []byte, err error) error {
+	if named, ok := err.(*rowError); ok && named.table == t && bytes.Equal(named.storeKey, storeKey) {
+		return err
+	}
 	return &rowError{table: t, storeKey: storeKey, err: err}
 }
 

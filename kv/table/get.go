@@ -13,7 +13,7 @@ import (
 
 // get returns the value of a row in a transaction.
 func (t *core) get(tx *txn.Tx, storeKey []byte) (any, error) {
-	item, found, err := t.getChecked(inTx{tx}, storeKey)
+	item, found, err := t.getMigrated(inTx{tx}, storeKey)
 	if err != nil || !found {
 		return nil, t.errorOfRow(storeKey, cmp.Or(err, model.ErrNotFound))
 	}
@@ -55,21 +55,21 @@ func (t *core) getRow(from source, storeKey []byte) (model.Item, bool, error) {
 	return item, true, nil
 }
 
-// getAt is getChecked outside a transaction.
+// getAt is getMigrated outside a transaction.
 func (t *core) getAt(ctx context.Context, db model.DB, level model.ReadLevel, key []byte) (model.Item, bool, error) {
 	if level == model.Linearizable && len(t.declaredMigrations()) == 0 {
 		item, found, err := t.getLatest(ctx, db, key)
-		if !found || !t.stores.of(db).seeksDropped.Load() {
+		if !found || !t.assumes.Load() || len(t.expectedAt(&snapshot{db: db})) == 0 {
 			return item, found, err
 		}
 	}
 	from := &snapshot{ctx: ctx, db: db, asked: level}
-	item, found, err := t.getChecked(from, key)
+	item, found, err := t.getMigrated(from, key)
 	if restartAfter(from, err) {
-		return t.getChecked(from, key)
+		return t.getMigrated(from, key)
 	}
 	for errors.Is(err, model.ErrCompacted) && from.restarts() < maxRestarts && from.restart() == nil {
-		item, found, err = t.getChecked(from, key)
+		item, found, err = t.getMigrated(from, key)
 	}
 	return item, found, err
 }

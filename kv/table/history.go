@@ -16,12 +16,15 @@ type rowHistory struct {
 	table *core
 	ctx   context.Context
 	db    model.DB
+	// expected has the migrations that the rows must have had.
+	expected []migration
 	// states has the states that have been read, by revision.
 	states map[model.Revision]migrationState
 }
 
 func (t *core) history(ctx context.Context, db model.DB) *rowHistory {
-	return &rowHistory{table: t, ctx: ctx, db: db, states: map[model.Revision]migrationState{}}
+	expected := t.expectedAt(&snapshot{ctx: ctx, db: db})
+	return &rowHistory{table: t, ctx: ctx, db: db, expected: expected, states: map[model.Revision]migrationState{}}
 }
 
 // isQuiet reports whether no row has owed a declared migration from the revision first on. The catalog changes with the
@@ -29,7 +32,7 @@ func (t *core) history(ctx context.Context, db model.DB) *rowHistory {
 func (h *rowHistory) isQuiet(first, last model.Revision) (bool, error) {
 	t := h.table
 	var keys [][]byte
-	for _, m := range t.declaredMigrations() {
+	for _, m := range h.expected {
 		keys = append(keys, t.migrationKey(m))
 	}
 	if len(keys) == 0 {
@@ -63,7 +66,7 @@ func (h *rowHistory) at(revision model.Revision, row model.Item) (lateRow, error
 	var err error
 	if !known {
 		if s, err = t.readMigrations(from); err != nil {
-			return lateRow{}, t.explainDenial(err)
+			return lateRow{}, err
 		}
 		h.states[revision] = s
 		if len(s.unfinished(t.declaredMigrations())) > 0 {
@@ -76,7 +79,7 @@ func (h *rowHistory) at(revision model.Revision, row model.Item) (lateRow, error
 			return lateRow{}, err
 		}
 	}
-	if owed := s.owed(t.declaredMigrations(), t.rowKey(row.Key), mark); len(owed) > 0 {
+	if owed := s.owed(h.expected, t.rowKey(row.Key), mark); len(owed) > 0 {
 		return t.migrateInMemory(owed, row), nil
 	}
 	return lateRow{Item: row}, nil
@@ -85,7 +88,7 @@ func (h *rowHistory) at(revision model.Revision, row model.Item) (lateRow, error
 // mirrored returns rows as a mirror is to hold them, or nil if it can hold them as they are. The revision at which an
 // old row was written may be compacted, so it judges each row that is still current by the latest state.
 func (h *rowHistory) mirrored(rows []model.Item) ([]lateRow, error) {
-	if len(h.table.declaredMigrations()) == 0 {
+	if len(h.expected) == 0 {
 		return nil, nil
 	}
 	first, last := rows[0].ModRevision, rows[0].ModRevision

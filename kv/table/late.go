@@ -88,10 +88,10 @@ type settled struct {
 
 // migrationsAt is readMigrations for a reader.
 func (t *core) migrationsAt(from source) (migrationState, error) {
-	declared := t.declaredMigrations()
+	declared := t.expectedAt(from)
 	s, err := t.readMigrations(from.untracked())
 	if err != nil {
-		return s, t.explainDenial(err)
+		return s, err
 	}
 	inside, isTx := from.untracked().(untracked)
 	isUpdate := isTx && !inside.tx.Internal().ReadOnly // It sees its own writes, which may never commit.
@@ -105,7 +105,7 @@ func (t *core) migrationsAt(from source) (migrationState, error) {
 
 // settledKeys returns the keys that isSettled reads outside an Update, if any.
 func (t *core) settledKeys(from source, storeKey []byte) [][]byte {
-	if len(t.declaredMigrations()) == 0 {
+	if len(t.expectedAt(from)) == 0 {
 		return nil
 	}
 	known := t.stateAt(from).settled.Load()
@@ -118,7 +118,7 @@ func (t *core) settledKeys(from source, storeKey []byte) [][]byte {
 // isSettled reports whether a row is known to owe nothing. It has to ask the store even if the row has not changed,
 // because a restore or an undo reverts the rows first, and their migrations afterwards.
 func (t *core) isSettled(from source, row model.Item) bool {
-	declared := len(t.declaredMigrations())
+	declared := len(t.expectedAt(from))
 	if declared == 0 {
 		return true
 	}
@@ -139,7 +139,7 @@ func (t *core) isSettled(from source, row model.Item) bool {
 		return false
 	}
 	mark, err := t.readMark(from, row)
-	return err == nil && len(mark.Owes) == 0
+	return err == nil && !mark.IsLate()
 }
 
 // owedBy returns the declared migrations that a row owes, and those that have not finished.
@@ -155,7 +155,7 @@ func (t *core) owedBy(from source, row model.Item) (owed, unfinished []migration
 	if err != nil {
 		return nil, nil, err
 	}
-	declared := t.declaredMigrations()
+	declared := t.expectedAt(from)
 	return s.owed(declared, t.rowKey(row.Key), mark), s.unfinished(declared), nil
 }
 
@@ -230,7 +230,7 @@ func (t *core) migrateSoon(ctx context.Context, db model.DB) {
 // lateRowsOf returns the rows that a query has to take from memory. It first waits for any unfinished pass.
 // If tracked is set, a transaction conflicts with the creation of another late row.
 func (t *core) lateRowsOf(from source, tracked bool) (lateRows, error) {
-	declared := t.declaredMigrations()
+	declared := t.expectedAt(from)
 	if len(declared) == 0 {
 		return nil, nil
 	}
@@ -238,14 +238,17 @@ func (t *core) lateRowsOf(from source, tracked bool) (lateRows, error) {
 	if err != nil {
 		return nil, err
 	}
-	if len(s.unfinished(declared)) > 0 {
+	if unfinished := s.unfinished(declared); len(unfinished) > 0 {
 		// A table that doesn't exist has no records, and a read must not create it.
 		if empty, err := isEmpty(from, t.rows); empty || err != nil {
 			return nil, err
 		}
-		if mayBeStale(from) {
+		switch {
+		case mayBeStale(from):
 			err = from.restart()
-		} else {
+		case !t.declares(unfinished[0].name):
+			err = fmt.Errorf("table %s: %w", t.name, unfinished[0].refusal)
+		default:
 			err = t.awaitPass(from)
 		}
 		if err != nil {
@@ -256,6 +259,11 @@ func (t *core) lateRowsOf(from source, tracked bool) (lateRows, error) {
 	late, restarted, err := t.settleOrRead(from, s, tracked)
 	if restarted && err == nil {
 		return t.lateRowsOf(from, tracked)
+	}
+	for row := range late.sorted() {
+		if errors.Is(row.err, ErrEncodingMismatch) { // The program is at fault, and can't tell what the row matches.
+			return nil, row.err
+		}
 	}
 	return late, err
 }
@@ -304,10 +312,10 @@ func (t *core) readLate(from source, s migrationState) (lateRows, error) {
 				if err != nil {
 					return nil, err
 				}
-				if row.Key == nil || len(mark.Owes) == 0 {
+				if row.Key == nil || !mark.IsLate() {
 					continue
 				}
-				if owed := s.owed(t.declaredMigrations(), t.rowKey(row.Key), mark); len(owed) > 0 {
+				if owed := s.owed(t.expectedAt(from), t.rowKey(row.Key), mark); len(owed) > 0 {
 					late[string(row.Key)] = t.migrateInMemory(owed, row)
 					size += len(late[string(row.Key)].Value)
 				}
@@ -423,9 +431,9 @@ func (t *core) settleRow(tx *txn.Tx, s migrationState, storeKey []byte, limit *b
 		limit.add(0)
 		return false, t.writeMark(tx, row, rowMark{stored: mark.stored})
 	}
-	step := rowMigration{row: row, owed: s.owed(t.declaredMigrations(), t.rowKey(storeKey), mark)}
+	step := rowMigration{row: row, owed: s.owed(t.expectedAt(inTx{tx}), t.rowKey(storeKey), mark)}
 	step.mark = s.paid(step.owed, t.rowKey(storeKey), mark)
-	step.late = len(mark.Owes) > 0
+	step.late = mark.IsLate()
 	if len(step.owed) == 0 && !step.mark.IsEmpty() {
 		limit.add(len(row.Value))
 		return false, nil
@@ -455,7 +463,7 @@ func (t *core) settleForPrepare(ctx context.Context, db model.DB) error {
 	return err
 }
 
-// isLate reports whether an old program has created a row that has not been migrated. Its stored value says nothing
+// isLate reports whether an old program has written a row that has not been migrated. Its stored value says nothing
 // about its entries in a new index. An error is kept in the transaction.
 func (t *core) isLate(tx *txn.Tx, storeKey []byte) bool {
 	row, found, _ := inTx{tx}.get(storeKey)
@@ -463,5 +471,5 @@ func (t *core) isLate(tx *txn.Tx, storeKey []byte) bool {
 		return false
 	}
 	mark, _ := t.readMark(inTx{tx}, row)
-	return len(mark.Owes) > 0
+	return mark.IsLate()
 }

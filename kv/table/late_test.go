@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/table/tablecatalog"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
 	"github.com/ledgerkv/ledgerkv/kv/table"
@@ -205,8 +206,7 @@ func TestWritesOfMarkedAndMigratedRows(t *testing.T) {
 		require.NoError(t, old.Delete(ctx, "deleted"))
 		require.NotContains(t, dump(t, db, "sales/migration/"), "sales/migration/~/deleted")
 
-		// This version has dropped the declaration.
-		later := table.New[string, saleV2]("sales").On(db)
+		later := salesRetired().On(db)
 		require.NoError(t, later.Put(ctx, "dropped", saleV2{4, 44}))
 		require.NoError(t, later.Put(ctx, "new", saleV2{4, 45}))
 		// Release 0.11 leaves the mark when it replaces a row.
@@ -214,7 +214,7 @@ func TestWritesOfMarkedAndMigratedRows(t *testing.T) {
 		putRaw(t, db, "sales/row/raw", dump(t, db, "sales/row/")["sales/row/model"])
 		require.NoError(t, later.Delete(ctx, "model"))
 
-		want := map[string]int{"a": 10, "updated": 80, "replaced": 33, "again": 34, "dropped": 44, "new": 45, "raw": 66}
+		want := map[string]int{"a": 70, "updated": 80, "replaced": 33, "again": 34, "dropped": 44, "new": 45, "raw": 66}
 		requireTotals(t, db, want)
 	})
 }
@@ -247,7 +247,8 @@ func TestAProgramThatRanBeforeAMigrationIsOld(t *testing.T) {
 
 		require.NoError(t, writer.Put(ctx, "writer", 1))
 		require.NoError(t, reader.Put(ctx, "reader", 1))
-		require.NoError(t, declare().On(db).Put(ctx, "later", 100))
+		require.ErrorIs(t, declare().On(db).Put(ctx, "later", 100), table.ErrEncodingMismatch)
+		require.NoError(t, declare().RetireMigration("cents").On(db).Put(ctx, "later", 100))
 		for _, key := range []string{"before", "writer", "reader", "later"} {
 			price, err := cents.On(db).Get(ctx, key)
 			require.NoError(t, err)
@@ -390,6 +391,9 @@ func TestABuildThatPreparedTheTableBeforeAMigrationStaysOld(t *testing.T) {
 			if build == "second" {
 				table.Convert(prices, "cents", func(_ string, price int) (int, error) { return 100 * price, nil })
 			}
+			if build == "third" {
+				prices.RetireMigration("cents")
+			}
 			require.NoError(t, table.Prepare(ctx, store, prices))
 			return prices
 		}
@@ -417,10 +421,7 @@ func TestAVersionThatTheTableHasNotHadIsOldIfItLacksAFilledField(t *testing.T) {
 			Lines map[string]*saleV1
 			Note  string
 		}
-		withoutNote struct {
-			Lines map[string]*line
-			_     struct{} `table:"removed=Note"`
-		}
+		withoutNote struct{ Lines map[string]*line }
 	)
 	onEachCodec(t, func(t *testing.T, ctx context.Context, store *kv.Store, codec table.Codec) {
 		opts := table.Options{Codec: codec}
@@ -430,11 +431,27 @@ func TestAVersionThatTheTableHasNotHadIsOldIfItLacksAFilledField(t *testing.T) {
 		require.NoError(t, table.Prepare(ctx, store, orders))
 		old := table.NewWith[string, earlier]("orders", opts).On(store)
 		require.NoError(t, old.Put(ctx, "old", earlier{Lines: map[string]*saleV1{"x": {2}}}))
+		require.NoError(t, table.Prepare(ctx, store, orders))
 		later := table.NewWith[string, withoutNote]("orders", opts).On(store)
 		require.NoError(t, later.Put(ctx, "later", withoutNote{Lines: map[string]*line{"x": {2, 20}}}))
 		require.NoError(t, later.Put(ctx, "free", withoutNote{Lines: map[string]*line{"x": {0, 20}}}))
-		for _, key := range []string{"old", "later", "free"} {
-			o, err := orders.On(store).Get(ctx, key)
+		o, err := orders.On(store).Get(ctx, "old")
+		require.NoError(t, err)
+		require.Equal(t, 20, o.Lines["x"].Total)
+		for _, key := range []string{"later", "free"} {
+			_, err = orders.On(store).Get(ctx, key)
+			require.ErrorContains(t, err, "may or may not need the migration total")
+
+			// Release 0.12 writes the same mark without that field, and its rows read as they did.
+			markKey := "orders/migration/~/" + key
+			row := []byte(dump(t, store, "orders/row/")["orders/row/"+key])
+			mark, err := tablecatalog.ParseRowMark([]byte(dump(t, store, markKey)[markKey]), row)
+			require.NoError(t, err)
+			mark.Strict = false
+			data, err := mark.Marshal(row)
+			require.NoError(t, err)
+			putRaw(t, store, markKey, string(data))
+			o, err = orders.On(store).Get(ctx, key)
 			require.NoError(t, err)
 			require.Equal(t, 20, o.Lines["x"].Total, key)
 		}

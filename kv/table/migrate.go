@@ -26,11 +26,20 @@ type migration struct {
 	change func(key, value any) error
 	// convert, if set, takes the place of change. It returns the new value of a stored row.
 	convert func(key any, row model.Item) (any, error)
-	// ifFills is set if one row owes the migration only if that fills a field with one of these paths.
-	ifFills []string
 	// old is the codec with which convert reads a row.
 	old rowCodec
+	// refusal, if set, takes the place of change in a retired migration.
+	refusal error
+
+	// The other fields are set in the work on one row, from its mark. update and chain take the place of all others.
+	lacks  []string
+	strict bool
+	update *tablecatalog.Update
+	chain  []migration
 }
+
+var errTooManyMigrating = fmt.Errorf("expected at most %d calls of migrations at a time; "+
+	"a migration may be getting the row that it migrates", maxMigrating)
 
 // ErrDeleteRow is returned by the function of a migration to delete the row. The migration continues.
 var ErrDeleteRow = errors.New("table: delete this row")
@@ -42,16 +51,17 @@ var ErrDeleteRow = errors.New("table: delete this row")
 // the fields that V lacks. To delete a row, return [ErrDeleteRow]. An error stops the migration, and the next Prepare
 // resumes it. In an empty table, a migration counts as done.
 //
-// This program never returns a row that lacks the migration, and its own puts are never migrated. The rows that an old
-// program creates later are migrated too. A program without the migration is old if it has used the table before the
-// migration finished, or if it lacks a field that the migration fills.
+// This program never returns a row that lacks the migration, and its own puts are never migrated. A program without the
+// migration is old, and the rows that it creates later are migrated too. After it has updated a row, a field that it
+// lacks is derived again, if that still equals the result of change for the earlier row.
 //
-// One call's result is stored for each row, even across crashes. But change may be called again after a conflict, or
-// for a reader that can't write, so it must have no side effects. It must not query t: a query waits for the pass, and
-// fails once change has spent 30 s on one row.
+// One call's result is stored for each row, even across crashes. But change may be called again after a conflict or an
+// old program's update, or for a reader that can't write, so it must have no side effects. It must not query t: a query
+// waits for the pass, and fails once change has spent 30 s on one row.
 //
-// The name identifies the migration in the store, and follows the rules for index names. Migrate panics
-// if the name is invalid or taken, or if t already has 1,024 migrations.
+// The store records the name, which follows the rules for index names, and the place in the order. So declare a new
+// migration last, and replace a finished one by [Table.RetireMigration]. Otherwise the program's calls fail with
+// ErrEncodingMismatch. Migrate panics if the name is invalid or taken, or if t already has 1,024 migrations.
 //
 //go:noinline
 func (t *Table[K, V]) Migrate(name string, change func(key K, value *V) error) *Table[K, V] {
@@ -92,7 +102,7 @@ func (t *core) pendingMigrations(from source) (pending []migration, _ error) {
 		if err != nil {
 			return nil, err
 		}
-		if !at.Done {
+		if !at.Done && (m.refusal == nil || at.isRecorded()) { // checkOrder judges one that was retired before it began.
 			pending = append(pending, m)
 		}
 	}
@@ -140,7 +150,7 @@ func (t *core) resumePass(tx *txn.Tx, m migration) (progress, error) {
 		if _, err := t.recordDeclarations(tx, before); err != nil {
 			return at, err
 		}
-		if err := t.beginMigrations(tx, before, t.declaredMigrations()); err != nil {
+		if err := t.beginMigrations(tx, before); err != nil {
 			return at, err
 		}
 	}
@@ -186,7 +196,7 @@ func (t *core) planBatch(tx *txn.Tx, m migration, first []byte, limit *batchLimi
 	if err != nil {
 		return nil, err
 	}
-	declared := t.declaredMigrations()
+	declared := t.expectedAt(inTx{tx})
 	due := declared[:1+slices.IndexFunc(declared, func(other migration) bool { return other.name == m.name })]
 	behind := migrationState{records: maps.Clone(s.records)}
 	behind.records[m.name] = migrationRecord{progress: progress{Done: true}}
@@ -206,7 +216,7 @@ func (t *core) planBatch(tx *txn.Tx, m migration, first []byte, limit *batchLimi
 		if step.err == nil {
 			step.owed = s.owed(due, t.rowKey(item.Key), mark)
 			step.mark = behind.paid(step.owed, t.rowKey(item.Key), mark)
-			step.late = len(mark.Owes) > 0
+			step.late = mark.IsLate()
 			step.data, step.err = t.migrateRow(tx, step, limit)
 		}
 		steps = append(steps, step)
@@ -328,13 +338,15 @@ func (t *core) mayRewrite(migrations []migration, item model.Item) bool {
 func (t *core) migratedBy(c catalog, migrations []migration, item model.Item) (_ []byte, err error) {
 	defer t.migrating.Add(-1)
 	if t.migrating.Add(1) > maxMigrating {
-		return nil, t.errorOfRow(item.Key, fmt.Errorf("expected at most %d calls of migrations at a time; "+
-			"a migration may be getting the row that it migrates", maxMigrating))
+		return nil, t.errorOfRow(item.Key, errTooManyMigrating)
 	}
 	for i := 0; i < len(migrations) && err == nil; i++ {
-		if m := migrations[i]; m.ifFills != nil {
+		switch m := migrations[i]; {
+		case m.update != nil:
+			item.Value, err = t.derivedAgain(c, m.update, m.chain, item)
+		case m.lacks != nil:
 			item.Value, err = t.migratedIfFilling(c, m, item)
-		} else {
+		default:
 			item.Value, err = t.migrated(c, m, item)
 		}
 	}
@@ -343,10 +355,14 @@ func (t *core) migratedBy(c catalog, migrations []migration, item model.Item) (_
 
 // migrated returns a row as a migration leaves it.
 func (t *core) migrated(c catalog, m migration, item model.Item) ([]byte, error) {
-	if m.convert != nil {
+	switch {
+	case m.refusal != nil:
+		return nil, t.errorOfRow(item.Key, m.refusal)
+	case m.convert != nil:
 		return t.converted(m, item)
+	default:
+		return t.changed(c, m, item)
 	}
-	return t.changed(c, m, item)
 }
 
 // changed returns a row as a migration's change leaves it, with the fields that V lacks.

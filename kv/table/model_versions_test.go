@@ -165,6 +165,8 @@ type parcelVersion struct {
 	indexes indexSet
 	// finished declares a migration that was done before the table had rows, and so must never run.
 	finished bool
+	// retired declares that migration as retired.
+	retired bool
 	// fills is the field to which a migration adds filling(key), or empty. That field has an index too.
 	fills string
 }
@@ -172,8 +174,8 @@ type parcelVersion struct {
 func filling(key int) int { return 100 + key }
 
 func (v parcelVersion) String() string {
-	return fmt.Sprintf("%v, codec %T, indexes %+v, finished migration %t, fills %q",
-		v.Type, v.codec, v.indexes, v.finished, v.fills)
+	return fmt.Sprintf("%v, codec %T, indexes %+v, finished migration %t, retired %t, fills %q",
+		v.Type, v.codec, v.indexes, v.finished, v.retired, v.fills)
 }
 
 func drawFirstVersion(random *rand.Rand) parcelVersion {
@@ -200,7 +202,7 @@ func (v parcelVersion) drawNext(random *rand.Rand) (next parcelVersion, refusal 
 	}
 	next.indexes = indexes
 	next.parcelType = parcelTypes[random.IntN(len(parcelTypes))]
-	next.finished = v.finished && random.IntN(2) == 0
+	next.retired = v.finished && random.IntN(2) == 0
 	if added := next.beyond(v.parcelType); len(added) > 0 && random.IntN(4) > 0 {
 		next.fills = added[random.IntN(len(added))]
 	} else if random.IntN(2) == 0 {
@@ -270,7 +272,9 @@ func declareParcelMigrations[V any](v parcelVersion, parcels *table.Table[int, V
 			return nil
 		}
 	}
-	if v.finished {
+	if v.retired {
+		parcels.RetireMigration("finished")
+	} else if v.finished {
 		parcels.Migrate("finished", addTo("City"))
 	}
 	if v.fills != "" {

@@ -14,7 +14,7 @@ import (
 )
 
 // A row owes a migration if the pass has not reached its key. A mark records the exceptions: a row that an old program
-// has created behind the pass, and one that was written in the new form ahead of it.
+// has created behind the pass or has updated, and one that was written in the new form ahead of it.
 
 // marksDir follows the prefix of the migrations' records, and sorts after all their names.
 const marksDir = tablecatalog.MarksDir
@@ -104,8 +104,16 @@ type migrationRecord struct {
 	revision model.Revision
 }
 
-// readMigrations usually takes one request.
+// readMigrations usually takes one request. It fails if the declarations contradict the records.
 func (t *core) readMigrations(from source) (migrationState, error) {
+	s, err := t.readRecords(from)
+	if err != nil {
+		return s, t.explainDenial(err)
+	}
+	return s, t.checkOrder(from, s)
+}
+
+func (t *core) readRecords(from source) (migrationState, error) {
 	const undeclared = 16 // The limit keeps the marks, which follow the records, from filling the response.
 	s := migrationState{records: map[string]migrationRecord{}}
 	prefix := t.migrationsPrefix()
@@ -157,27 +165,61 @@ func (s migrationState) isAhead(name string, rowKey []byte) bool {
 	return !r.Done && bytes.Compare(rowKey, r.Next) >= 0
 }
 
-// owed returns those of the migrations that a row owes.
-func (s migrationState) owed(migrations []migration, rowKey []byte, mark rowMark) (owed []migration) {
+// owed returns the work that a row needs of the migrations: first deriving its fields again, and then those it lacks.
+func (s migrationState) owed(migrations []migration, rowKey []byte, mark rowMark) []migration {
+	var had, lacked, derived []migration
 	for _, m := range migrations {
 		switch {
 		case slices.Contains(mark.Owes, m.name):
-			m.ifFills = mark.Lacks[m.name]
-			owed = append(owed, m)
+			m.lacks = mark.Lacks[m.name]
+			m.strict = mark.Strict
+			lacked = append(lacked, m)
 		case s.isAhead(m.name, rowKey) && !slices.Contains(mark.Has, m.name):
-			owed = append(owed, m)
+			lacked = append(lacked, m)
+		case len(mark.Updates) > 0:
+			had = append(had, m)
 		}
 	}
-	return owed
+	updates := slices.Clone(mark.Updates)
+	for _, m := range had { // A later migration may read what an earlier one derives.
+		i := slices.IndexFunc(updates, func(u tablecatalog.Update) bool { return slices.Contains(u.Due, m.name) })
+		if i < 0 {
+			continue
+		}
+		u := updates[i]
+		updates = slices.Delete(updates, i, i+1)
+		chain := slices.DeleteFunc(slices.Clone(had), func(m migration) bool {
+			return !slices.Contains(u.Migrations, m.name) || (m.refusal != nil && !slices.Contains(u.Due, m.name))
+		})
+		derived = append(derived, migration{update: &u, chain: chain})
+	}
+	return append(derived, lacked...)
 }
 
 // paid returns the mark of a row that is now in the form of these migrations.
-func (s migrationState) paid(migrations []migration, rowKey []byte, mark rowMark) rowMark {
-	mark.Owes = slices.DeleteFunc(slices.Clone(mark.Owes), func(name string) bool { return declares(migrations, name) })
+func (s migrationState) paid(work []migration, rowKey []byte, mark rowMark) rowMark {
+	var names []string
+	for _, m := range work {
+		if m.update == nil {
+			names = append(names, m.name)
+		}
+		for _, m := range m.chain {
+			names = append(names, m.name)
+		}
+	}
+	mark.Owes = without(mark.Owes, names)
+	updates := mark.Updates
+	mark.Updates = nil
+	for _, u := range updates {
+		u.Due = without(u.Due, names)
+		if len(u.Due) > 0 {
+			mark.Updates = append(mark.Updates, u)
+		}
+	}
 	mark.Has = slices.DeleteFunc(slices.Clone(mark.Has), func(name string) bool { return !s.isAhead(name, rowKey) })
-	for _, m := range migrations {
-		if s.isAhead(m.name, rowKey) && !slices.Contains(mark.Has, m.name) {
-			mark.Has = append(mark.Has, m.name)
+	for _, name := range names {
+		if s.isAhead(name, rowKey) && !slices.Contains(mark.Has, name) {
+			mark.Has = append(mark.Has, name)
 		}
 	}
 	return mark

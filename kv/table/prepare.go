@@ -255,6 +255,13 @@ func (p *preparation) register(ctx context.Context, t *core) error {
 		if err != nil {
 			return err
 		}
+		v, err := t.viewMigrations(tx, c)
+		if err == nil && !p.firstUse {
+			err = t.checkDeclared(v)
+		}
+		if err != nil {
+			return err
+		}
 		converts, err := t.mustConvert(inTx{tx})
 		if err == nil && !converts {
 			_, err = t.admitKinds(tx, c)

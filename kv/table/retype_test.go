@@ -272,7 +272,7 @@ func TestConvertChangesATypeDeletesRowsAndErasesFields(t *testing.T) {
 		require.ErrorIs(t, old.On(store).Put(ctx, 1, withPassword{}), table.ErrEncodingMismatch)
 		require.ErrorIs(t, next.On(store).Put(ctx, 290, parcel[string]{}), table.ErrEncodingMismatch)
 		undeclared, _ := parcels[string](codec, 1)
-		require.NoError(t, undeclared.On(store).Put(ctx, 290, parcel[string]{Zip: "new"}))
+		require.NoError(t, undeclared.BeforeMigration("zip").On(store).Put(ctx, 290, parcel[string]{Zip: "new"}))
 		failAt = -1
 		require.NoError(t, table.Prepare(ctx, store, next))
 

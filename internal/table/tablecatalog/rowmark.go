@@ -30,7 +30,7 @@ type Update struct {
 	Earlier []byte `msgpack:"earlier"`
 	// Lacks has the paths that all of them lack.
 	Lacks []string `msgpack:"lacks"`
-	// Migrations names those that the first one lacks, and Due those of them that no reader has run again yet.
+	// Migrations names those that all of them lack, and Due those of them that no reader has run again yet.
 	Migrations []string `msgpack:"migrations"`
 	Due        []string `msgpack:"due"`
 }

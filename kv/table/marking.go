@@ -11,17 +11,10 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/txn"
 )
 
-// A program that lacks a migration is old if it has used the table before the migration finished, or if it lacks a
-// field that the migration fills. The rows that it creates owe the migration. Any other program that lacks the
-// migration has dropped its declaration, and writes the new form.
-
 // These are records of the catalog's Fields, which every write reads anyway.
 const (
 	migrationsRecord = tablecatalog.MigrationsRecord
 	markedRecord     = tablecatalog.MarkedRecord
-	// buildsRecord has the last maxBuilds builds that have prepared or written the table, oldest first.
-	buildsRecord = "# builds"
-	maxBuilds    = 8
 )
 
 func migrationStamp(c catalog) string {
@@ -65,14 +58,13 @@ type writerView struct {
 	// stamp and declared are the catalog's migrationsRecord, and the number of declared migrations.
 	stamp    string
 	declared int
-	// oldFor names the migrations for which the program is old, and newerThan the others that it lacks.
-	oldFor, newerThan []string
-	// lacks has the fields that the program lacks, for those of oldFor that have no other reason.
-	lacks map[string][]string
-	// unfinished has the declared migrations that have not finished.
-	unfinished []migration
-	// skipped has the dropped migrations that have not finished. Their passes must skip the program's rows.
-	skipped []migration
+	// oldFor names the migrations that the program's new rows owe, and lacks has their paths for lacksAdded.
+	oldFor []string
+	lacks  map[string][]string
+	// undeclared names the migrations with that relation.
+	undeclared []string
+	// expected has the migrations that the program's rows have had, and unfinished those whose pass has not ended.
+	expected, unfinished []migration
 	// lastKey and lastRevision identify the record of a declared migration that was written last.
 	lastKey      []byte
 	lastRevision model.Revision
@@ -81,18 +73,15 @@ type writerView struct {
 // noMigrations is the view of a table that has none.
 var noMigrations = new(writerView)
 
-// noteUse records a revision at which the program has used a store's table, unless it has done so before.
-func (s *storeState) noteUse(at model.Revision) { s.usedBelow.CompareAndSwap(0, uint64(at)+1) }
-
 // viewMigrations returns the view for a write with this catalog.
 func (t *core) viewMigrations(tx *txn.Tx, c catalog) (*writerView, error) {
 	store := t.stateAt(inTx{tx})
-	if store.usedBelow.Load() == 0 {
-		tx.OnCommit(store.noteUse)
-	}
 	declared := t.declaredMigrations()
 	stamp := migrationStamp(c)
 	if stamp == "" && len(declared) == 0 {
+		if store.firstLook.Load() == nil { // The table may not exist before that.
+			tx.OnCommit(func(model.Revision) { t.noteFirstLook(store, migrationState{}) })
+		}
 		return noMigrations, nil
 	}
 	isCurrent := func(v *writerView) bool { return v != nil && v.stamp == stamp && v.declared == len(declared) }
@@ -107,36 +96,32 @@ func (t *core) viewMigrations(tx *txn.Tx, c catalog) (*writerView, error) {
 			return last, t.explainDenial(err)
 		}
 	}
-	// An outdated state would make a program that has dropped a declaration look old.
+	// An outdated state would make a program look old.
 	if err := (inTx{tx}).confirm(); err != nil {
 		return nil, err
 	}
 	s, err := t.readMigrations(inTx{tx}.untracked())
 	if err != nil {
-		return nil, t.explainDenial(err)
+		return nil, err
 	}
-	v := &writerView{migrationState: s, stamp: stamp, declared: len(declared), unfinished: s.unfinished(declared)}
-	v.lastKey, v.lastRevision = t.lastRecord(s, declared)
-	v.skipped = s.unfinished(t.droppedMigrations(store, s))
-	v.lacks = map[string][]string{}
-	for _, name := range slices.Sorted(maps.Keys(s.records)) {
-		r := s.records[name]
-		lacks := slices.DeleteFunc(slices.Clone(r.Added), t.knowsField)
-		switch {
-		case declares(declared, name), !r.Begun: // Release 0.11 records nothing about its program.
-		case r.Done && last != nil && slices.Contains(last.newerThan, name): // The table may have been created again.
-			v.newerThan = append(v.newerThan, name)
-		case t.precedes(store, r):
-			v.oldFor = append(v.oldFor, name)
-		case len(lacks) > 0:
-			v.oldFor = append(v.oldFor, name)
+	first := t.noteFirstLook(store, s)
+	v := &writerView{migrationState: s, stamp: stamp, declared: len(declared), lacks: map[string][]string{}}
+	v.expected = t.expectedAt(inTx{tx})
+	v.unfinished = s.unfinished(v.expected)
+	v.lastKey, v.lastRevision = t.lastRecord(s, v.expected)
+	for _, name := range s.order() {
+		switch relation, lacks := t.relationTo(first, name, s.records[name]); relation {
+		case lacksAdded:
 			v.lacks[name] = lacks
-		default:
-			v.newerThan = append(v.newerThan, name)
+			v.oldFor = append(v.oldFor, name)
+		case precedes:
+			v.oldFor = append(v.oldFor, name)
+		case undeclared:
+			v.undeclared = append(v.undeclared, name)
 		}
 	}
 	keepViewOfAttempt(tx, t, v)
-	if committed && len(v.unfinished)+len(v.skipped) == 0 {
+	if committed && len(v.unfinished) == 0 {
 		store.writerView.Store(v)
 	}
 	return v, nil
@@ -178,42 +163,6 @@ func (t *core) prefetchLastRecord(from source) {
 	}
 }
 
-// precedes reports whether this program has used the table before a migration finished. If it has the fields that came
-// with the migration, only a use before that began counts.
-func (t *core) precedes(store *storeState, r migrationRecord) bool {
-	usedBelow := model.Revision(store.usedBelow.Load())
-	isLater := t.hasAddedFields(r) && (usedBelow == 0 || usedBelow > r.Began)
-	switch {
-	case !isLater && !r.Done: // Only a finished migration should be dropped.
-		return true
-	case !isLater && usedBelow != 0 && usedBelow <= min(r.Finished, r.revision): // A copy may have lower revisions.
-		return true
-	default:
-		wasThere := func(id string) bool { return slices.Contains(r.Earlier, id) }
-		return slices.ContainsFunc(t.identities(), wasThere)
-	}
-}
-
-// hasAddedFields reports whether fields were added to the table along with a migration, and V has them all.
-func (t *core) hasAddedFields(r migrationRecord) bool {
-	hadFields := len(r.Earlier) > 0 // Otherwise every field counts as added.
-	lacks := func(path string) bool { return !t.version().Has(path) }
-	return hadFields && len(r.Added) > 0 && !slices.ContainsFunc(r.Added, lacks)
-}
-
-// identities returns what recognizes this program after a restart: the version of its row's type, and its build.
-func (t *core) identities() []string { return []string{t.version().Digest(), t.buildID()} }
-
-// earlierPrograms returns the identities in a catalog, except this program's. A later program that only drops the
-// declaration of a migration shares its version.
-func (t *core) earlierPrograms(c catalog) []string {
-	all := slices.Concat(c.VersionDigests(), c.Fields[buildsRecord])
-	if last := c.LastVersion(); len(last.Paths) > 0 && !c.Admitted(last) { // Release 0.11 has admitted it.
-		all = append(all, last.Digest())
-	}
-	return slices.DeleteFunc(all, func(id string) bool { return slices.Contains(t.identities(), id) })
-}
-
 // recordProgram records the build and begins the migrations, for Prepare.
 func (t *core) recordProgram(tx *txn.Tx, before catalog) error {
 	c, err := t.readAnyCatalog(inTx{tx})
@@ -224,27 +173,6 @@ func (t *core) recordProgram(tx *txn.Tx, before catalog) error {
 	_, err = t.announceMigrations(tx, before, c)
 	return err
 }
-
-// recordBuild adds this build to the catalog, and returns that. Only its build shows that a restarted program is older
-// than a migration that adds no field.
-func (t *core) recordBuild(tx *txn.Tx, c catalog) catalog {
-	c = t.latestCatalog(tx, c)
-	if t.hasRecordedBuild(c) {
-		return c
-	}
-	builds := c.Fields[buildsRecord]
-	c.Fields = withKinds(c.Fields, nil) // a copy, because parsed catalogs are shared
-	c.Fields[buildsRecord] = slices.Concat(builds[max(0, len(builds)+1-maxBuilds):], []string{t.buildID()})
-	t.writeCatalog(tx, c)
-	return c
-}
-
-func (t *core) hasRecordedBuild(c catalog) bool {
-	return slices.Contains(c.Fields[buildsRecord], t.buildID())
-}
-
-// knowsField reports whether V has a field, or declares it as removed.
-func (t *core) knowsField(path string) bool { return t.version().Has(path) || t.removes(path) }
 
 // announceMigrations is beginMigrations for a write that is no part of a conversion. While one is due, the table
 // belongs to the earlier version. It returns c, or the catalog with which it has replaced it.
@@ -260,7 +188,7 @@ func (t *core) announceMigrations(tx *txn.Tx, before, c catalog) (catalog, error
 	if converts, err := t.mustConvert(inTx{tx}); converts || err != nil {
 		return c, err
 	}
-	if err := t.beginMigrations(tx, before, v.unfinished); err != nil {
+	if err := t.beginMigrations(tx, before); err != nil {
 		return c, err
 	}
 	return t.readAnyCatalog(inTx{tx})
@@ -268,13 +196,21 @@ func (t *core) announceMigrations(tx *txn.Tx, before, c catalog) (catalog, error
 
 // beginMigrations tells the other programs of the migrations, so that they mark their rows. In an empty table, it
 // finishes them. before is the catalog without the fields that this transaction has admitted.
-func (t *core) beginMigrations(tx *txn.Tx, before catalog, migrations []migration) error {
+func (t *core) beginMigrations(tx *txn.Tx, before catalog) error {
 	empty, err := isEmpty(inTx{tx}, t.rows)
 	if err != nil {
 		return err
 	}
+	// Another version that begins a migration meanwhile conflicts on the catalog.
+	s, err := t.readMigrations(inTx{tx}.untracked())
+	if err != nil {
+		return err
+	}
 	changed := false
-	for _, m := range migrations {
+	for i, m := range t.declaredMigrations() {
+		if s.records[m.name].Done {
+			continue
+		}
 		at, err := readProgress(inTx{tx}, t.migrationKey(m))
 		if err != nil {
 			return err
@@ -284,6 +220,7 @@ func (t *core) beginMigrations(tx *txn.Tx, before catalog, migrations []migratio
 		}
 		if !at.Begun {
 			at.Begun = true
+			at.Place = i + 1
 			at.Began = tx.Revision() + 1
 			at.Added = t.addedFields(before)
 			at.Earlier = t.earlierPrograms(before)
@@ -306,16 +243,6 @@ func (t *core) beginMigrations(tx *txn.Tx, before catalog, migrations []migratio
 	return t.setRecord(tx, migrationsRecord, strconv.FormatUint(uint64(tx.Revision()), 10))
 }
 
-// addedFields returns the paths of V that a catalog lacks.
-func (t *core) addedFields(c catalog) (added []string) {
-	for _, f := range t.kinds() {
-		if !f.Detail && len(c.Fields[f.Stored]) == 0 {
-			added = append(added, f.Stored)
-		}
-	}
-	return added
-}
-
 // checkConverted refuses a put while a conversion is due, which would take the new row for an old one.
 func (t *core) checkConverted(tx *txn.Tx, c catalog) error {
 	v, err := t.viewMigrations(tx, c)
@@ -332,11 +259,11 @@ func (t *core) checkConverted(tx *txn.Tx, c catalog) error {
 // planMark returns the mark that a put leaves on a row. It writes nothing.
 func (t *core) planMark(tx *txn.Tx, c catalog, storeKey []byte) (mark rowMark, _ error) {
 	v, err := t.viewMigrations(tx, c)
-	if err != nil || (!isMarked(c) && len(v.oldFor)+len(v.unfinished)+len(v.skipped) == 0) {
+	if err != nil || (!isMarked(c) && len(v.oldFor)+len(v.undeclared)+len(v.unfinished) == 0) {
 		return mark, err
 	}
 	row, live := model.Item{}, false
-	if len(v.oldFor) > 0 {
+	if len(v.oldFor)+len(v.undeclared) > 0 {
 		if row, live, err = t.getRow(inTx{tx}, storeKey); err != nil {
 			return mark, err
 		}
@@ -347,13 +274,19 @@ func (t *core) planMark(tx *txn.Tx, c catalog, storeKey []byte) (mark rowMark, _
 			return mark, err
 		}
 	}
+	for _, name := range v.undeclared { // A row that has had the migration keeps it, whatever the program is.
+		if !live || declares(v.owed(v.expected, t.rowKey(storeKey), mark), name) {
+			return mark, t.undeclaredError(name)
+		}
+	}
 	if live {
 		// An update keeps what a migration has added, so a migrated row must not owe it again.
-		mark.Owes = slices.DeleteFunc(mark.Owes, func(name string) bool { return !slices.Contains(v.oldFor, name) })
+		mark.Owes = within(mark.Owes, v.oldFor)
+		mark.Updates = t.updatesAfter(c, v.oldFor, mark, row.Value)
 	} else {
-		mark.RowMark = tablecatalog.RowMark{Owes: v.oldFor, Lacks: v.lacks}
+		mark.RowMark = tablecatalog.RowMark{Owes: v.oldFor, Lacks: v.lacks, Strict: len(v.lacks) > 0}
 	}
-	mark = v.paid(slices.Concat(t.declaredMigrations(), v.skipped), t.rowKey(storeKey), mark)
+	mark = v.paid(v.expected, t.rowKey(storeKey), mark)
 	if len(v.unfinished) > 0 {
 		ctx, db := inTx{tx}.store()
 		tx.OnCommit(func(model.Revision) { t.migrateSoon(ctx, db) })

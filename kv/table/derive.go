@@ -1,0 +1,134 @@
+package table
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/ledgerkv/ledgerkv/internal/base/fault"
+	"github.com/ledgerkv/ledgerkv/internal/table/rowcodec"
+	"github.com/ledgerkv/ledgerkv/internal/table/tablecatalog"
+	"github.com/ledgerkv/ledgerkv/kv/model"
+)
+
+// An old program can't update the fields that it lacks, nor run the migrations that derive them. So its update records
+// the earlier row in the mark. A reader runs the migrations for both rows, and takes a field from the later result if
+// the earlier row agrees with its own. The other fields never change, so no row is migrated twice.
+
+// updatesAfter returns the updates in a row's mark after this program has replaced the earlier value.
+func (t *core) updatesAfter(c catalog, oldFor []string, mark rowMark, earlier []byte) (updates []tablecatalog.Update) {
+	lacks := t.lackedPaths(c)
+	due := without(oldFor, mark.Owes)
+	for _, u := range mark.Updates { // This program has now chosen the values of the fields that it has.
+		u.Lacks = within(u.Lacks, lacks)
+		u.Migrations = within(u.Migrations, oldFor)
+		u.Due = within(u.Due, oldFor)
+		if len(u.Lacks) > 0 && len(u.Due) > 0 {
+			updates = append(updates, u)
+			due = without(due, u.Due)
+		}
+	}
+	if len(lacks) > 0 && len(due) > 0 {
+		updates = append(updates, tablecatalog.Update{Earlier: earlier, Lacks: lacks, Migrations: due, Due: due})
+	}
+	return updates
+}
+
+// lackedPaths returns the recorded fields that V lacks.
+func (t *core) lackedPaths(c catalog) (paths []string) {
+	for path, kinds := range c.Fields {
+		if !tablecatalog.IsRecord(path) && t.fields().Lacks(path, kinds) {
+			paths = append(paths, path)
+		}
+	}
+	slices.Sort(paths)
+	return paths
+}
+
+func within(names, set []string) []string { return without(names, without(names, set)) }
+
+func without(names, set []string) []string {
+	return slices.DeleteFunc(slices.Clone(names), func(name string) bool { return slices.Contains(set, name) })
+}
+
+// derivedAgain returns a row with the fields that an old program's update has outdated.
+func (t *core) derivedAgain(c catalog, u *tablecatalog.Update, chain []migration, item model.Item) ([]byte, error) {
+	codec, isBuiltin := t.codec.(*rowcodec.Codec)
+	if !isBuiltin || !slices.ContainsFunc(u.Lacks, t.version().Has) {
+		return item.Value, nil
+	}
+	earlier, err := t.derivation(codec, chain, model.Item{Key: item.Key, Value: u.Earlier}, u.Lacks)
+	switch {
+	case isNotAboutRow(err):
+		return nil, err
+	case err != nil: // The earlier row has no result, so its fields are not one.
+		return item.Value, nil
+	}
+	now, err := t.derivation(codec, chain, item, u.Lacks)
+	switch {
+	case errors.Is(err, ErrDeleteRow): // The row has survived the migration, and must not have it twice.
+		return item.Value, nil
+	case err != nil:
+		return nil, err
+	case !codec.Derive(now, earlier, u.Lacks):
+		return item.Value, nil
+	}
+	data, err := t.encode(item.Key, now.Row)
+	if err != nil {
+		return nil, err
+	}
+	return t.keepUnknown(c, item, data)
+}
+
+// derivation runs migrations on a row as a program that lacks some paths would have created it.
+func (t *core) derivation(
+	codec *rowcodec.Codec, chain []migration, item model.Item, lacks []string,
+) (d rowcodec.Derivation, err error) {
+	if d.Row, _, err = t.decodeValue(item.Key, item.Value); err != nil {
+		return d, err
+	}
+	created, _, err := t.decodeValue(item.Key, item.Value)
+	if err == nil {
+		codec.Clear(created, lacks)
+		item.Value, err = t.encode(item.Key, created)
+	}
+	if err == nil {
+		item.Value, err = t.migratedBy(catalog{}, chain, item) // The row has only the fields of V by now.
+	}
+	if err == nil {
+		d.Result, _, err = t.decodeValue(item.Key, item.Value)
+	}
+	return d, err
+}
+
+// migratedIfFilling is migrated for a row whose creator has lacked some fields; see tablecatalog.RowMark.Lacks.
+func (t *core) migratedIfFilling(c catalog, m migration, item model.Item) ([]byte, error) {
+	codec, isBuiltin := t.codec.(*rowcodec.Codec)
+	if !isBuiltin || !slices.ContainsFunc(m.lacks, t.version().Has) {
+		return item.Value, nil
+	}
+	lacks := m.lacks
+	m.lacks = nil
+	d, err := t.derivation(codec, []migration{m}, item, nil)
+	switch {
+	case errors.Is(err, ErrDeleteRow):
+	case err != nil, codec.Derive(d, rowcodec.Derivation{}, lacks):
+		return t.migrated(c, m, item)
+	case codec.Equal(d.Row, d.Result):
+		return item.Value, nil
+	}
+	if !m.strict {
+		return item.Value, nil
+	}
+	return nil, t.errorOfRow(item.Key, fmt.Errorf("it may or may not need the migration %s: its creator has lacked "+
+		"that without declaring BeforeMigration or RetireMigration; replace or delete the row", m.name))
+}
+
+// isNotAboutRow reports whether a migration has failed for a reason that the row doesn't decide, such as a timeout.
+func isNotAboutRow(err error) bool {
+	causes := []error{
+		ErrEncodingMismatch, errTooManyMigrating, context.Canceled, context.DeadlineExceeded, fault.New(fault.Closed, ""),
+	}
+	return slices.ContainsFunc(causes, func(cause error) bool { return errors.Is(err, cause) })
+}

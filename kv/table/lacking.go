@@ -1,0 +1,195 @@
+package table
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/ledgerkv/ledgerkv/internal/base/fault"
+	"github.com/ledgerkv/ledgerkv/kv/txn"
+)
+
+// A program that lacks a recorded migration is old, and the rows that it creates owe the migration. But a program whose
+// author has deleted the declaration lacks it too, and its rows must not be migrated. So the record of a migration
+// lists what came before it. A program that is not on the list, and could be either, has to say which it is.
+
+// relation is that of a program to a recorded migration.
+type relation int
+
+const (
+	// follows means that the program's rows have had the migration.
+	follows relation = iota
+	// precedes means that they have not.
+	precedes
+	// lacksAdded means that the table has not had the program before, and that it lacks fields which were added with
+	// the migration. If that has created the table, it has added all of them; see tablecatalog.RowMark.Lacks.
+	lacksAdded
+	// undeclared means that the program could be either.
+	undeclared
+)
+
+const (
+	// buildsRecord is the record of the catalog with the last maxBuilds builds that have prepared or written the
+	// table, oldest first.
+	buildsRecord = "# builds"
+	maxBuilds    = 8
+)
+
+// BeforeMigration declares that this program is older than a migration, so that the rows which it creates need that,
+// and returns t. Declare it only if an error asks for it. That happens if a program is built anew without a migration
+// that has added no field, because it then looks like one that should have declared [Table.RetireMigration].
+func (t *Table[K, V]) BeforeMigration(name string) *Table[K, V] {
+	t.core.before.Store(name, true)
+	return t
+}
+
+// firstLook is what a program has found at its first use of a store's table. It is never modified.
+type firstLook struct {
+	// passed has the migrations that the program may have left behind. It was there before any other.
+	passed map[string]bool
+	// assumed has those of them without which it must not return a row.
+	assumed []migration
+}
+
+// lookAtMigrations takes a reader's first look at a table, if that exists.
+func (t *core) lookAtMigrations(from *snapshot, c catalog) (err error) {
+	if c.Format == 0 || t.stateAt(from).firstLook.Load() != nil {
+		return nil
+	}
+	var s migrationState
+	if migrationStamp(c) != "" {
+		s, err = t.readRecords(from)
+	}
+	switch {
+	case errors.Is(err, fault.ErrPermanent): // Only a program that declares a migration needs the right to read them.
+		return nil
+	case err != nil:
+		return err
+	}
+	t.noteFirstLook(t.stateAt(from), s)
+	return nil
+}
+
+// noteFirstLook returns the first look at a store, which is at s if there has been none.
+func (t *core) noteFirstLook(store *storeState, s migrationState) *firstLook {
+	if first := store.firstLook.Load(); first != nil {
+		return first
+	}
+	first := &firstLook{passed: map[string]bool{}}
+	for _, name := range s.order() {
+		r := s.records[name]
+		first.passed[name] = r.Done || t.hasAddedFields(r)
+		relation, _ := t.relationTo(first, name, r)
+		if relation == undeclared || (relation == follows && t.hasAddedFields(r)) {
+			first.assumed = append(first.assumed, retired(name, "declare it with its function, and call Prepare, "+
+				"or declare BeforeMigration if this version is older"))
+		}
+	}
+	first.assumed = slices.DeleteFunc(first.assumed, func(m migration) bool { return t.declares(m.name) })
+	if len(first.assumed) > 0 {
+		t.assumes.Store(true)
+	}
+	store.firstLook.CompareAndSwap(nil, first)
+	return store.firstLook.Load()
+}
+
+// expectedAt returns the migrations that each row must have had before this program returns it.
+func (t *core) expectedAt(from source) []migration {
+	declared := t.declaredMigrations()
+	if !t.assumes.Load() {
+		return declared
+	}
+	var assumed []migration
+	if first := t.stateAt(from).firstLook.Load(); first != nil {
+		assumed = slices.DeleteFunc(slices.Clone(first.assumed), func(m migration) bool { return t.declares(m.name) })
+	}
+	return append(assumed, declared...)
+}
+
+func (t *core) declares(name string) bool { return declares(t.declaredMigrations(), name) }
+
+// relationTo also returns the paths for lacksAdded.
+func (t *core) relationTo(first *firstLook, name string, r migrationRecord) (_ relation, lacks []string) {
+	_, declaredOld := t.before.Load(name)
+	wasThere := func(id string) bool { return slices.Contains(r.Earlier, id) }
+	lacks = slices.DeleteFunc(slices.Clone(r.Added), func(path string) bool {
+		return t.version().Has(path) || t.removes(path)
+	})
+	switch {
+	case t.declares(name), !r.Begun: // Release 0.11 records nothing about its program.
+		return follows, nil
+	case declaredOld, !first.passed[name], slices.ContainsFunc(t.identities(), wasThere):
+		return precedes, nil
+	case len(lacks) > 0:
+		return lacksAdded, lacks
+	case r.Place == 0: // Release 0.12 lets a program drop a migration without a declaration.
+		return follows, nil
+	default:
+		return undeclared, nil
+	}
+}
+
+func (t *core) undeclaredError(name string) error {
+	return fmt.Errorf("table %s: %w: this version lacks the migration %s, and may be older or newer than it; "+
+		"declare BeforeMigration(%[3]q) if its rows need the migration, or RetireMigration(%[3]q) if they don't",
+		t.name, ErrEncodingMismatch, name)
+}
+
+// checkDeclared lets Prepare stop a deployment whose puts would be refused. It spares a table that was created with the
+// migration, such as a new tenant's, because that can't know even the programs that are still running.
+func (t *core) checkDeclared(v *writerView) error {
+	for _, name := range v.undeclared {
+		if v.records[name].Rows > 0 {
+			return t.undeclaredError(name)
+		}
+	}
+	return nil
+}
+
+// hasAddedFields reports whether fields were added to the table along with a migration, and V has them all.
+func (t *core) hasAddedFields(r migrationRecord) bool {
+	hadFields := len(r.Earlier) > 0 // Otherwise every field counts as added.
+	lacks := func(path string) bool { return !t.version().Has(path) }
+	return hadFields && len(r.Added) > 0 && !slices.ContainsFunc(r.Added, lacks)
+}
+
+// addedFields returns the paths of V that a catalog lacks.
+func (t *core) addedFields(c catalog) (added []string) {
+	for _, f := range t.kinds() {
+		if !f.Detail && len(c.Fields[f.Stored]) == 0 {
+			added = append(added, f.Stored)
+		}
+	}
+	return added
+}
+
+// identities returns what recognizes this program after a restart: the version of its row's type, and its build.
+func (t *core) identities() []string { return []string{t.version().Digest(), t.buildID()} }
+
+// earlierPrograms returns the identities in a catalog, except this program's. A later program that only deletes the
+// declaration of a migration shares its version.
+func (t *core) earlierPrograms(c catalog) []string {
+	all := slices.Concat(c.VersionDigests(), c.Fields[buildsRecord])
+	if last := c.LastVersion(); len(last.Paths) > 0 && !c.Admitted(last) { // Release 0.11 has admitted it.
+		all = append(all, last.Digest())
+	}
+	return slices.DeleteFunc(all, func(id string) bool { return slices.Contains(t.identities(), id) })
+}
+
+// recordBuild adds this build to the catalog, and returns that. Only its build shows that a restarted program is older
+// than a migration that adds no field.
+func (t *core) recordBuild(tx *txn.Tx, c catalog) catalog {
+	c = t.latestCatalog(tx, c)
+	if t.hasRecordedBuild(c) {
+		return c
+	}
+	builds := c.Fields[buildsRecord]
+	c.Fields = withKinds(c.Fields, nil) // a copy, because parsed catalogs are shared
+	c.Fields[buildsRecord] = slices.Concat(builds[max(0, len(builds)+1-maxBuilds):], []string{t.buildID()})
+	t.writeCatalog(tx, c)
+	return c
+}
+
+func (t *core) hasRecordedBuild(c catalog) bool {
+	return slices.Contains(c.Fields[buildsRecord], t.buildID())
+}
