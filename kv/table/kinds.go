@@ -92,21 +92,39 @@ func withKinds(fields map[string][]string, kinds []rowcodec.FieldKind) map[strin
 	return all
 }
 
-// checkChanged reads the table, and fails if any row can't be decoded because of one of the fields.
+// checkChanged reads the table, and fails if any row can't be decoded because of one of the fields, or shows that a
+// field without a path was renamed.
 func (t *core) checkChanged(from source, c catalog, fields []rowcodec.FieldKind) error {
-	if len(fields) == 0 {
+	changesRest := t.changesRest(c)
+	if len(fields) == 0 && !changesRest {
 		return nil
 	}
 	for item, err := range each(from, startingAt(t.rows, nil, 0)) {
 		if err != nil {
 			return err
 		}
-		_, _, cause := t.decodeValue(item.Key, item.Value)
+		_, unknown, cause := t.decodeValue(item.Key, item.Value)
 		if err := t.checkCause(c, fields, cause); err != nil {
 			return err
 		}
+		if unknown && changesRest {
+			if err := t.codec.(*rowcodec.Codec).CheckRenamed(item.Value, nil); err != nil {
+				return fmt.Errorf("table %s: %w: %v", t.name, ErrEncodingMismatch, err)
+			}
+		}
 	}
 	return nil
+}
+
+// changesRest reports whether this program differs from the admitted ones in the fields beyond the recorded paths.
+// Release 0.5 records nothing about those, and may have admitted this very program.
+func (t *core) changesRest(c catalog) bool {
+	kinds := t.kinds()
+	if len(kinds) == 0 {
+		return false
+	}
+	last := kinds[len(kinds)-1]
+	return last.IsRest() && len(c.Fields["()"]) > 0 && !slices.Contains(c.Fields[last.Stored], last.Kind)
 }
 
 // checkOmitted is checkChanged for the unreadable rows that a query omits. A program that only reads is never

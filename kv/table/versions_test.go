@@ -354,15 +354,37 @@ func TestARefusalShowsEveryDeclaration(t *testing.T) {
 	onStore(t, func(t *testing.T, ctx context.Context, store *kv.Store) {
 		starts[before](t, store, nil)
 		err := table.Prepare(ctx, store, purses[after](nil))
-		t.Log(err)
 		for _, want := range []string{
-			"the new field Blocked in the struct at Access",
+			"the new field Blocked in the struct at Access; if you moved it",
 			"_ struct{} `table:\"removed=Address,removed=Blocked\"` to table_test.after",
 			"_ struct{} `table:\"removed=Role,removed=Team\"` to the struct at Access",
 			"_ struct{} `table:\"removed=Balance\"` to table_test.barePurse",
 		} {
 			require.ErrorContains(t, err, want)
 		}
+	})
+}
+
+func TestARenameBeyondTheRecordedFieldsIsRefused(t *testing.T) {
+	type (
+		four[T any] struct{ A, B, C, D T }
+		// The 340 fields of Wide are no deeper than those of T.
+		deep[T any] struct {
+			Wide four[four[four[four[int]]]]
+			Deep [][][][]T
+		}
+	)
+	onStore(t, func(t *testing.T, ctx context.Context, store *kv.Store) {
+		first := purses[deep[purse]](nil).On(store)
+		require.NoError(t, first.Put(ctx, 1, deep[purse]{Deep: [][][][]purse{{{{{1, 500}}}}}}))
+		_, err := purses[deep[renamedPurse]](nil).On(store).Get(ctx, 1)
+		require.ErrorContains(t, err, "removed=Balance")
+		isRefused[deep[renamedPurse]](t, store, nil)
+
+		replaced := deep[replacedPurse]{Deep: [][][][]replacedPurse{{{{{Cents: 5}}}}}}
+		require.NoError(t, purses[deep[replacedPurse]](nil).On(store).Put(ctx, 2, replaced))
+		_, err = purses[deep[purse]](nil).On(store).Get(ctx, 2)
+		require.NoError(t, err, "a rollback")
 	})
 }
 

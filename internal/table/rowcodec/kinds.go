@@ -192,6 +192,9 @@ func recordedName(t reflect.Type) string {
 	return strings.ReplaceAll(t.String(), jsontextPath+".Value", "encoding/json.RawMessage")
 }
 
+// IsRest reports whether k stands for all the fields that Kinds does not describe one by one. It is then the last.
+func (k FieldKind) IsRest() bool { return k.Stored == restPath }
+
 // Caused reports whether err is an error of Unmarshal at exactly this field.
 func (k FieldKind) Caused(err error) bool {
 	paths := k.outline.pathsTo(err)

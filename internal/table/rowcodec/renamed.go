@@ -93,16 +93,26 @@ func (d Difference) Err() error {
 	for _, f := range d.Dropped {
 		paths = append(paths, strconv.Quote(f.Path))
 	}
-	added := d.Added[0]
-	remedy := "if you moved a field, keep it in its old place too, and copy its value"
-	for _, f := range slices.Backward(d.Dropped) {
-		if i := slices.IndexFunc(d.Added, func(a Field) bool { return a.in.typ == f.in.typ }); i >= 0 {
-			added = d.Added[i]
-			remedy = fmt.Sprintf("if you renamed %s, tag %s with `%s:%[1]q`", f.name, added.name, f.in.format)
-		}
-	}
+	added, remedy := d.remedy()
 	return fmt.Errorf("the type lacks the stored field %s and has the new field %s in %s; %s; "+
 		"to declare a removal, add %s", strings.Join(paths, ", "), added.name, added.place(), remedy, d.declarations())
+}
+
+// remedy returns the added field that is most likely a dropped one, and how to keep its value.
+func (d Difference) remedy() (added Field, _ string) {
+	const move = "if you moved it, keep the old field too, and copy its value"
+	for _, f := range d.Dropped {
+		if i := slices.IndexFunc(d.Added, func(a Field) bool { return a.name == f.name && a.at != f.at }); i >= 0 {
+			return d.Added[i], move
+		}
+	}
+	for _, f := range d.Dropped {
+		if i := slices.IndexFunc(d.Added, func(a Field) bool { return a.at == f.at }); i >= 0 {
+			added = d.Added[i]
+			return added, fmt.Sprintf("if you renamed %s, tag %s with `%s:%[1]q`", f.name, added.name, f.in.format)
+		}
+	}
+	return d.Added[0], move
 }
 
 // declarations returns the fields that declare all of Dropped as removed, each with the struct that needs it.
