@@ -116,15 +116,20 @@ func (t *core) checkChanged(from source, c catalog, fields []rowcodec.FieldKind)
 	return nil
 }
 
-// changesRest reports whether this program differs from the admitted ones in the fields beyond the recorded paths.
-// Release 0.5 records nothing about those, and may have admitted this very program.
-func (t *core) changesRest(c catalog) bool {
+// hasRest reports whether the row has more fields than a catalog records by their paths.
+func (t *core) hasRest() bool {
 	kinds := t.kinds()
-	if len(kinds) == 0 {
+	return len(kinds) > 0 && kinds[len(kinds)-1].IsRest()
+}
+
+// changesRest reports whether those fields differ from the ones of each admitted program. Release 0.5 records nothing
+// about them, and may have admitted this very program.
+func (t *core) changesRest(c catalog) bool {
+	if !t.hasRest() || len(c.Fields["()"]) == 0 {
 		return false
 	}
-	last := kinds[len(kinds)-1]
-	return last.IsRest() && len(c.Fields["()"]) > 0 && !slices.Contains(c.Fields[last.Stored], last.Kind)
+	rest := t.kinds()[len(t.kinds())-1]
+	return !slices.Contains(c.Fields[rest.Stored], rest.Kind)
 }
 
 // checkOmitted is checkChanged for the unreadable rows that a query omits. A program that only reads is never

@@ -57,6 +57,9 @@ func (t *core) checkVersion(from source, c catalog) error {
 	if err := t.checkWritten(from, c); err != nil {
 		return err
 	}
+	if t.hasRest() {
+		t.stateAt(from).changesRest.Store(t.changesRest(c))
+	}
 	own := t.version()
 	if c.Admitted(own.Version) {
 		return nil // A rollback must always start.
@@ -128,11 +131,11 @@ func (t *core) compareFields(c catalog) (d rowcodec.Difference) {
 	return d
 }
 
-// checkRenamed takes the place of checkVersion for a user who may not read the catalog. It judges a decoded row by its
-// content, as a stream does a job.
+// checkRenamed takes the place of checkVersion for a user who may not read the catalog, and for the fields beyond the
+// recorded paths. It judges a decoded row by its content, as a stream does a job.
 func (t *core) checkRenamed(state *storeState, item model.Item, row decoded) decoded {
 	builtin, ok := t.codec.(*rowcodec.Codec)
-	if !ok || !row.unknown || !state.rowsOnly.Load() {
+	if !ok || !row.unknown || (!state.rowsOnly.Load() && !state.changesRest.Load()) {
 		return row
 	}
 	if err := builtin.CheckRenamed(item.Value, nil); err != nil {
