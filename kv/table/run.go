@@ -201,7 +201,7 @@ func (r *queryRun) decode(d *decoded, row *model.Item) {
 // the row was written as a raw key.
 func (r *queryRun) checkEntry(m *match, data []byte) bool {
 	storeKey := m.storeKey
-	value, _ := r.index.keys.split(m.position[len(lowest):])
+	value, _ := r.index.keys.Split(m.position[len(lowest):])
 	var current []string
 	agrees := false
 	if m.value != nil {

@@ -28,7 +28,7 @@ func share[T any](ctx context.Context, db model.DB, t *core, create func() *T, d
 	if memo == nil {
 		memo = &t.stores.of(db).unlocated
 	}
-	key := sharedKey{reflect.TypeFor[T](), t.keys.typ, reflect.TypeOf(t.newValue()), place.Key, t.describe(details)}
+	key := sharedKey{reflect.TypeFor[T](), t.keys.Type, reflect.TypeOf(t.newValue()), place.Key, t.describe(details)}
 	return txscope.Remember(memo, key, create)
 }
 

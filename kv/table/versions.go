@@ -8,6 +8,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/table/rowcodec"
 	"github.com/ledgerkv/ledgerkv/internal/table/tablecatalog"
+	"github.com/ledgerkv/ledgerkv/internal/table/tablekey"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -22,13 +23,13 @@ type version struct {
 }
 
 // versionOf describes a declaration. A custom codec has no names.
-func versionOf(keys *keyFormat, codec rowCodec) version {
+func versionOf(keys *tablekey.Shape, codec rowCodec) version {
 	v := version{tuples: map[string]reflect.Type{}}
 	orders := map[string][]string{}
 	var removed []string
-	if len(keys.fields) > 1 {
-		orders[tablecatalog.KeyOrder] = keys.names()
-		v.tuples[tablecatalog.KeyOrder] = keys.typ
+	if keys.Len() > 1 {
+		orders[tablecatalog.KeyOrder] = keys.Names()
+		v.tuples[tablecatalog.KeyOrder] = keys.Type
 	}
 	if builtin, ok := codec.(*rowcodec.Codec); ok {
 		for _, s := range builtin.Structs() {
@@ -169,28 +170,8 @@ func (t *core) conversionSources(from source) (sources []version, _ error) {
 			return nil, err
 		}
 		if !at.Done {
-			sources = append(sources, versionOf(new(keyFormat), m.old))
+			sources = append(sources, versionOf(new(tablekey.Shape), m.old))
 		}
 	}
 	return sources, nil
-}
-
-// names returns the names of a key's fields. That of a nested field is its path only if another has the same name, so
-// that renaming the outer field hides no change of order.
-func (c *keyFormat) names() []string {
-	names := make([]string, len(c.fields))
-	count := map[string]int{}
-	for i, f := range c.fields {
-		names[i] = c.typ.FieldByIndex(f.path).Name
-		count[names[i]]++
-	}
-	for i, f := range c.fields {
-		if count[names[i]] == 1 {
-			continue
-		}
-		for depth := len(f.path) - 1; depth > 0; depth-- {
-			names[i] = c.typ.FieldByIndex(f.path[:depth]).Name + "." + names[i]
-		}
-	}
-	return names
 }

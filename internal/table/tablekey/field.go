@@ -40,8 +40,8 @@ const (
 
 var timeType = reflect.TypeFor[time.Time]()
 
-// AppendField appends the encoding of v, whose type is of class c.
-func AppendField(out []byte, c Class, v reflect.Value, terminated bool) ([]byte, error) {
+// appendField appends the encoding of v, whose type is of class c.
+func appendField(out []byte, c Class, v reflect.Value, terminated bool) ([]byte, error) {
 	switch c {
 	case String:
 		if v.Kind() == reflect.String {
@@ -122,9 +122,9 @@ func appendFloat(out []byte, f float64) []byte {
 	return hex.AppendEncode(out, binary.BigEndian.AppendUint64(nil, bits))
 }
 
-// SetField parses a field into v. Invalid text and overflows leave a value with a different encoding,
+// setField parses a field into v. Invalid text and overflows leave a value with a different encoding,
 // which is how callers detect them.
-func SetField(v reflect.Value, c Class, text []byte, escaped bool) {
+func setField(v reflect.Value, c Class, text []byte, escaped bool) {
 	switch c {
 	case String:
 		plain := make([]byte, 0, len(text))

@@ -56,7 +56,7 @@ func (t Type) Encode(prefix string, words []string) ([]byte, error) {
 	for i, word := range words {
 		value, err := parse(t.Classes[i], word)
 		if err == nil {
-			out, err = AppendField(out, t.Classes[i], reflect.ValueOf(value), t.Terminated(i))
+			out, err = appendField(out, t.Classes[i], reflect.ValueOf(value), t.Terminated(i))
 		}
 		if err != nil {
 			return nil, fmt.Errorf("field %d of (%v): %w", i+1, t, err)
@@ -119,10 +119,10 @@ func (t Type) Decode(data []byte) ([]any, error) {
 			encoded, rest = Cut(rest)
 		}
 		v := newValue(c, encoded)
-		SetField(v, c, encoded, t.Terminated(i))
+		setField(v, c, encoded, t.Terminated(i))
 		fields[i] = v.Interface()
 		var err error
-		if again, err = AppendField(again, c, v, t.Terminated(i)); err != nil {
+		if again, err = appendField(again, c, v, t.Terminated(i)); err != nil {
 			return nil, fmt.Errorf("not of type (%v)", t)
 		}
 	}

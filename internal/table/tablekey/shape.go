@@ -1,4 +1,4 @@
-package table
+package tablekey
 
 import (
 	"bytes"
@@ -7,44 +7,36 @@ import (
 	"reflect"
 	"slices"
 	"strings"
-	"time"
-
-	"github.com/ledgerkv/ledgerkv/internal/table/tablekey"
 )
-
-// classString is the only class that a query can match by prefix.
-const classString = tablekey.String
 
 const keyRemedy = "convert it to bytes, an integer or a string, such as the As16() of a netip.Addr, " +
 	"a decimal's whole number of cents, or its String() if the order doesn't matter"
 
-var timeType = reflect.TypeFor[time.Time]()
-
 // field is a scalar in a key. path leads to it through nested structs.
 type field struct {
-	class tablekey.Class
+	class Class
 	path  []int
 }
 
 // fieldsOf returns the scalars of a key type in order.
 func fieldsOf(t reflect.Type, path []int) ([]field, error) {
-	one := func(c tablekey.Class) ([]field, error) { return []field{{c, path}}, nil }
+	one := func(c Class) ([]field, error) { return []field{{c, path}}, nil }
 	switch kind := t.Kind(); {
 	case kind == reflect.String, kind == reflect.Slice && t.Elem().Kind() == reflect.Uint8:
-		return one(tablekey.String)
+		return one(String)
 	case kind == reflect.Array && t.Elem().Kind() == reflect.Uint8:
-		return one(tablekey.Array)
+		return one(Array)
 	case kind >= reflect.Int && kind <= reflect.Uintptr:
-		return one(tablekey.Int)
+		return one(Int)
 	case kind == reflect.Bool:
-		return one(tablekey.Bool)
+		return one(Bool)
 	case kind == reflect.Float32, kind == reflect.Float64:
-		return one(tablekey.Float)
+		return one(Float)
 	case kind != reflect.Struct || t.NumField() == 0:
 		return nil, fmt.Errorf("expected a string, bytes, an integer, a bool, a time or a struct of them, "+
 			"or in an index a float, found %v; %s", t, keyRemedy)
 	case t.ConvertibleTo(timeType):
-		return one(tablekey.Time)
+		return one(Time)
 	}
 	var all []field
 	for i := range t.NumField() {
@@ -60,14 +52,20 @@ func fieldsOf(t reflect.Type, path []int) ([]field, error) {
 	return all, nil
 }
 
-// classesOf returns the classes of a key's fields, as the catalog records them.
-func classesOf(fields []field) string {
-	classes := make([]string, len(fields))
-	for i, f := range fields {
+// Classes returns the classes of the fields, as the catalog records them.
+func (c *Shape) Classes() string {
+	classes := make([]string, len(c.fields))
+	for i, f := range c.fields {
 		classes[i] = string(f.class)
 	}
 	return strings.Join(classes, ",")
 }
+
+// Len returns the number of fields.
+func (c *Shape) Len() int { return len(c.fields) }
+
+// IsString reports whether the field with this index can be matched by a prefix.
+func (c *Shape) IsString(i int) bool { return c.fields[i].class == String }
 
 func (f field) in(v reflect.Value) reflect.Value {
 	for _, i := range f.path {
@@ -83,70 +81,73 @@ func (f field) typeIn(t reflect.Type) reflect.Type {
 	return t.FieldByIndex(f.path).Type
 }
 
-// keyCodec encodes row keys or index values of type T.
-type keyCodec[T any] struct{ format *keyFormat }
+// Codec encodes row keys or index values of type T.
+type Codec[T any] struct{ Shape *Shape }
 
-// keyFormat is a keyCodec without its type parameter.
-type keyFormat struct {
-	typ    reflect.Type
+// Shape is a Codec without its type parameter. The zero value has no fields.
+type Shape struct {
+	Type   reflect.Type
 	fields []field
 	// open is set for row keys. Nothing follows their last field, so it is neither escaped nor
 	// terminated.
 	open bool
 }
 
-func newKeyCodec[T any](open bool) (keyCodec[T], error) {
-	format, err := newKeyFormat(reflect.TypeFor[T](), open)
-	return keyCodec[T]{format}, err
+// NewCodec returns the codec for row keys if open is set, and otherwise for index values.
+func NewCodec[T any](open bool) (Codec[T], error) {
+	format, err := NewShape(reflect.TypeFor[T](), open)
+	return Codec[T]{format}, err
 }
 
-func newKeyFormat(t reflect.Type, open bool) (*keyFormat, error) {
+// NewShape is NewCodec for a type that is known only at run time.
+func NewShape(t reflect.Type, open bool) (*Shape, error) {
 	fields, err := fieldsOf(t, nil)
 	for _, f := range fields {
 		// Floats that print alike may differ, so a row would be hard to find again by its key.
-		if open && f.class == tablekey.Float {
+		if open && f.class == Float {
 			err = fmt.Errorf("expected a float only in an index, found %v in the key", f.typeIn(t))
 		}
 	}
-	return &keyFormat{t, fields, open}, err
+	return &Shape{t, fields, open}, err
 }
 
-func (c *keyFormat) terminated(i int) bool { return !c.open || i < len(c.fields)-1 }
+// Terminated reports whether a space follows the field with this index.
+func (c *Shape) Terminated(i int) bool { return !c.open || i < len(c.fields)-1 }
 
-// encode returns prefix followed by the encoding of key.
-func (c keyCodec[T]) encode(prefix string, key T) ([]byte, error) {
-	if s, ok := any(key).(string); ok && c.format.open {
+// Encode returns prefix followed by the encoding of key.
+func (c Codec[T]) Encode(prefix string, key T) ([]byte, error) {
+	if s, ok := any(key).(string); ok && c.Shape.open {
 		return append(append(make([]byte, 0, len(prefix)+len(s)), prefix...), s...), nil
 	}
 	escaping := key // The copy keeps a string key off the heap.
-	return c.format.appendTo(append(make([]byte, 0, len(prefix)+32*len(c.format.fields)), prefix...), &escaping)
+	return c.Shape.AppendTo(append(make([]byte, 0, len(prefix)+32*len(c.Shape.fields)), prefix...), &escaping)
 }
 
-// usualKeyBytes is the size of the buffers on the stack into which keys are encoded.
-const usualKeyBytes = 128
+// UsualBytes is the size of the buffers on the stack into which keys are encoded.
+const UsualBytes = 128
 
-// appendTo appends the encoding of the value that key points to.
-func (c *keyFormat) appendTo(out []byte, key any) ([]byte, error) {
+// AppendTo appends the encoding of the value that key points to.
+func (c *Shape) AppendTo(out []byte, key any) ([]byte, error) {
 	v := reflect.ValueOf(key).Elem()
 	for i, f := range c.fields {
 		var err error
-		if out, err = tablekey.AppendField(out, f.class, f.in(v), c.terminated(i)); err != nil {
+		if out, err = appendField(out, f.class, f.in(v), c.Terminated(i)); err != nil {
 			return nil, err
 		}
 	}
 	return out, nil
 }
 
-// encodeLeading returns prefix followed by the encoding of a key's first fields, and their number.
+// EncodeLeading returns prefix followed by the encoding of a key's first fields, and their number.
 // A value need only be of its field's class, so that untyped constants work.
-func (c *keyFormat) encodeLeading(prefix string, values []any) (out []byte, count int, err error) {
+func (c *Shape) EncodeLeading(prefix string, values []any) (out []byte, count int, err error) {
 	out = []byte(prefix)
 	for _, value := range values {
 		if value == nil {
 			return nil, 0, fmt.Errorf("expected a value for field %d, found nil", count+1)
 		}
 		v := reflect.ValueOf(value)
-		if len(c.fields) > 1 && v.Type() == c.typ { // Its zero fields would have to match, too.
+		if len(c.fields) > 1 && v.Type() == c.Type { // Its zero fields would have to match, too.
 			return nil, 0, fmt.Errorf("expected the leading fields as separate arguments, found a whole %v", v.Type())
 		}
 		fields, err := fieldsOf(v.Type(), nil)
@@ -159,13 +160,13 @@ func (c *keyFormat) encodeLeading(prefix string, values []any) (out []byte, coun
 			}
 			want, scalar := c.fields[count], f.in(v)
 			switch {
-			case want.class == tablekey.Float && (f.class == tablekey.Float || f.class == tablekey.Int):
+			case want.class == Float && (f.class == Float || f.class == Int):
 				// The constant 0.1 arrives as a float64, and has to match the float32 that the field holds.
-				scalar = scalar.Convert(want.typeIn(c.typ))
+				scalar = scalar.Convert(want.typeIn(c.Type))
 			case f.class != want.class:
 				return nil, 0, fmt.Errorf("expected %s for field %d, found %v", want.class, count+1, scalar.Type())
 			}
-			if out, err = tablekey.AppendField(out, want.class, scalar, c.terminated(count)); err != nil {
+			if out, err = appendField(out, want.class, scalar, c.Terminated(count)); err != nil {
 				return nil, 0, err
 			}
 			count++
@@ -174,23 +175,23 @@ func (c *keyFormat) encodeLeading(prefix string, values []any) (out []byte, coun
 	return out, count, nil
 }
 
-// split separates an index value from the row key that follows it in an entry.
-func (c *keyFormat) split(entry []byte) (value, rowKey []byte) {
-	return tablekey.Split(entry, len(c.fields))
+// Split separates an index value from the row key that follows it in an entry.
+func (c *Shape) Split(entry []byte) (value, rowKey []byte) {
+	return Split(entry, len(c.fields))
 }
 
-// decode is the inverse of encode. It accepts only what encode produces.
-func (c keyCodec[T]) decode(data []byte) (T, error) {
+// decode is the inverse of Encode. It accepts only what Encode produces.
+func (c Codec[T]) decode(data []byte) (T, error) {
 	var key, zero T
-	if s, ok := any(&key).(*string); ok && c.format.open {
+	if s, ok := any(&key).(*string); ok && c.Shape.open {
 		*s = string(data)
 		return key, nil
 	}
-	if c.format.open && setNatural(reflect.ValueOf(&key).Elem(), data) {
+	if c.Shape.open && setNatural(reflect.ValueOf(&key).Elem(), data) {
 		return key, nil
 	}
 	var escaping T // A second variable keeps the first off the heap.
-	if err := c.format.decodeInto(&escaping, data); err != nil {
+	if err := c.Shape.DecodeInto(&escaping, data); err != nil {
 		return zero, err
 	}
 	return escaping, nil
@@ -223,26 +224,47 @@ func setNatural(v reflect.Value, data []byte) bool {
 	return true
 }
 
-// encodesAs reports whether the value that key points to has this encoding.
-func (c *keyFormat) encodesAs(key any, data []byte) bool {
-	encoded, err := c.appendTo(make([]byte, 0, usualKeyBytes), key)
+// EncodesAs reports whether the value that key points to has this encoding.
+func (c *Shape) EncodesAs(key any, data []byte) bool {
+	encoded, err := c.AppendTo(make([]byte, 0, UsualBytes), key)
 	return err == nil && bytes.Equal(encoded, data)
 }
 
-func (c *keyFormat) decodeInto(key any, data []byte) error {
+// DecodeInto decodes data into the value that key points to.
+func (c *Shape) DecodeInto(key any, data []byte) error {
 	rest := data
 	for i, f := range c.fields {
 		text := rest
-		if c.terminated(i) {
-			text, rest = tablekey.Cut(rest)
+		if c.Terminated(i) {
+			text, rest = Cut(rest)
 		}
-		tablekey.SetField(f.in(reflect.ValueOf(key).Elem()), f.class, text, c.terminated(i))
+		setField(f.in(reflect.ValueOf(key).Elem()), f.class, text, c.Terminated(i))
 	}
-	if !c.encodesAs(key, data) {
-		return errors.New("the key is not of type " + c.typ.String())
+	if !c.EncodesAs(key, data) {
+		return errors.New("the key is not of type " + c.Type.String())
 	}
 	return nil
 }
 
-// parse is decode for code without type parameters.
-func (c keyCodec[T]) parse(data []byte) (any, error) { return c.decode(data) }
+// Parse is decode for code without type parameters.
+func (c Codec[T]) Parse(data []byte) (any, error) { return c.decode(data) }
+
+// Names returns the names of a key's fields. That of a nested field is its path only if another has the same name, so
+// that renaming the outer field hides no change of order.
+func (c *Shape) Names() []string {
+	names := make([]string, len(c.fields))
+	count := map[string]int{}
+	for i, f := range c.fields {
+		names[i] = c.Type.FieldByIndex(f.path).Name
+		count[names[i]]++
+	}
+	for i, f := range c.fields {
+		if count[names[i]] == 1 {
+			continue
+		}
+		for depth := len(f.path) - 1; depth > 0; depth-- {
+			names[i] = c.Type.FieldByIndex(f.path[:depth]).Name + "." + names[i]
+		}
+	}
+	return names
+}

@@ -1,12 +1,10 @@
-package table
+package tablekey
 
 import (
 	"bytes"
 	"cmp"
 	"math"
-	"math/big"
 	"math/rand/v2"
-	"net/netip"
 	"testing"
 	"time"
 
@@ -19,9 +17,9 @@ import (
 func golden[T any](t *testing.T, key T, asRowKey, asIndexValue string) {
 	t.Helper()
 	for open, want := range map[bool]string{true: asRowKey, false: asIndexValue} {
-		codec, err := newKeyCodec[T](open)
+		codec, err := NewCodec[T](open)
 		require.NoError(t, err)
-		encoded, err := codec.encode("", key)
+		encoded, err := codec.Encode("", key)
 		require.NoError(t, err)
 		require.Equal(t, want, string(encoded))
 		decoded, err := codec.decode(encoded)
@@ -99,7 +97,7 @@ func TestKeysSortLikeTheirValues(t *testing.T) {
 		func(w *wide) { w.B = text() },
 	}
 	for _, open := range []bool{true, false} {
-		codec, err := newKeyCodec[wide](open)
+		codec, err := NewCodec[wide](open)
 		require.NoError(t, err)
 		var a wide
 		for range 5000 {
@@ -107,8 +105,8 @@ func TestKeysSortLikeTheirValues(t *testing.T) {
 			for _, change := range changes[random.IntN(len(changes)):] {
 				change(&b)
 			}
-			x, _ := codec.encode("", a)
-			y, err := codec.encode("", b)
+			x, _ := codec.Encode("", a)
+			y, err := codec.Encode("", b)
 			require.NoError(t, err)
 			require.Equal(t, a.compare(b), bytes.Compare(x, y), "seed %d: %q and %q", seed, x, y)
 			decoded, err := codec.decode(y)
@@ -123,7 +121,7 @@ func TestKeysSortLikeTheirValues(t *testing.T) {
 func FuzzKeyOrder(f *testing.F) {
 	const middle = " -9999999999999999999 00000000000000000007 2026-01-02T03:04:05.000000060Z true 0a "
 	f.Add([]byte("a!`b"+middle+"x"), []byte("a"+middle+"y z"))
-	codec, _ := newKeyCodec[wide](true)
+	codec, _ := NewCodec[wide](true)
 	f.Fuzz(func(t *testing.T, x, y []byte) {
 		a, errA := codec.decode(x)
 		b, errB := codec.decode(y)
@@ -134,7 +132,7 @@ func FuzzKeyOrder(f *testing.F) {
 }
 
 func TestForeignKeysDoNotDecode(t *testing.T) {
-	codec, _ := newKeyCodec[struct {
+	codec, _ := NewCodec[struct {
 		S string
 		N uint8
 	}](true)
@@ -145,42 +143,4 @@ func TestForeignKeysDoNotDecode(t *testing.T) {
 		_, err := codec.decode([]byte(key))
 		require.ErrorContains(t, err, "not of type", "%q", key)
 	}
-}
-
-func TestInvalidDeclarationsPanic(t *testing.T) {
-	same := func(s string) string { return s }
-	numbers := New[int, string]("numbers")
-	Index(numbers, "taken", same)
-	for want, declare := range map[string]func(){
-		`found "row"`:           func() { New[string, int]("a/row/b") },
-		`found ""`:              func() { New[string, int]("") },
-		`found "x y"`:           func() { Index(numbers, "x y", same) },
-		"found float64":         func() { New[struct{ F float64 }, int]("t") },
-		"found *int":            func() { Index(numbers, "p", func(string) *int { return nil }) },
-		"As16() of a netip":     func() { Index(New[int, int]("t"), "i", func(int) (a netip.Addr) { return a }) },
-		"number of cents":       func() { Index(New[int, int]("t"), "i", func(int) *big.Rat { return nil }) },
-		"only exported fields":  func() { New[struct{ n int }, int]("t") },
-		"only those are stored": func() { New[string, *struct{ n int }]("t") },
-		"declared twice":        func() { Index(numbers, "taken", same) },
-	} {
-		func() {
-			defer func() { require.Contains(t, recover(), want) }()
-			declare()
-		}()
-	}
-}
-
-type onlyJSON struct{ text []byte }
-
-func (v onlyJSON) MarshalJSON() ([]byte, error) { return v.text, nil }
-
-type onlyBinary struct{ data []byte }
-
-func (v onlyBinary) MarshalBinary() ([]byte, error) { return v.data, nil }
-
-func TestAMarshalingMethodCountsOnlyForItsOwnCodec(t *testing.T) {
-	require.Panics(t, func() { New[string, onlyJSON]("t") })
-	require.Panics(t, func() { NewWith[string, onlyBinary]("t", Options{Codec: JSON{}}) })
-	require.NotPanics(t, func() { New[string, onlyBinary]("t") })
-	require.NotPanics(t, func() { NewWith[string, onlyJSON]("t", Options{Codec: JSON{}}) })
 }
