@@ -6,11 +6,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"reflect"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
-	"github.com/ledgerkv/ledgerkv/internal/table/rowcodec"
+	"github.com/ledgerkv/ledgerkv/internal/table/tablecatalog"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/txn"
 )
@@ -102,58 +101,24 @@ func afterBatches(err error) error {
 	return fault.Reason(err)
 }
 
-// progress is the position of a build or a migration.
-type progress struct {
-	// Next is the lowest encoded row key that has not been scanned.
-	Next []byte `msgpack:"next"`
-	Rows int    `msgpack:"rows"`
-	// Done is set when a migration has completed.
-	Done bool `msgpack:"done,omitempty"`
-	// First is set in a build if all earlier builds of its index were abandoned.
-	First bool `msgpack:"first,omitempty"`
-	// Failure says why a build has stopped at a row. Package tableview reads it too.
-	Failure string `msgpack:"failure,omitempty"`
-	// Checked is like Next, for the rehearsal of a conversion.
-	Checked []byte `msgpack:"checked,omitempty"`
-	// Begun is set once other programs have been told of a migration. Added has the fields that came with it.
-	Begun bool     `msgpack:"begun,omitempty"`
-	Added []string `msgpack:"added,omitempty"`
-	// Place is a migration's position among the declarations, from 1. Releases up to 0.12 leave it 0.
-	Place int `msgpack:"place,omitempty"`
-	// Earlier identifies the other builds, and versions of the row's type, that the table had had by then.
-	Earlier []string `msgpack:"earlier,omitempty"`
-	// Began is the revision after the one at which a migration was announced.
-	Began model.Revision `msgpack:"began,omitempty"`
-	// Finished is the revision after the one that a migration's last batch has read.
-	Finished model.Revision `msgpack:"finished,omitempty"`
-}
-
-var progressCodec = rowcodec.Msgpack(reflect.TypeFor[progress]())
-
-func (p *progress) pass(rowKey []byte) {
-	p.Next = successor(rowKey)
-	p.Rows++
-}
-
-// finish ends a migration.
-func (p *progress) finish(tx *txn.Tx) {
-	p.Done = true
-	p.Finished = tx.Revision() + 1
-}
-
 func readProgress(from source, key []byte) (at progress, err error) {
 	item, found, err := from.get(key)
 	if !found {
 		return at, err
 	}
-	if _, err := progressCodec.Unmarshal(item.Value, &at); err != nil {
-		return at, &DecodeError{StoreKey: key, Err: err}
+	return parseProgress(item)
+}
+
+func parseProgress(item model.Item) (progress, error) {
+	at, err := tablecatalog.ParseProgress(item.Value)
+	if err != nil {
+		return at, &DecodeError{StoreKey: item.Key, Err: err}
 	}
 	return at, nil
 }
 
 func writeProgress(tx *txn.Tx, key []byte, at progress) {
-	data, err := progressCodec.Marshal(&at)
+	data, err := at.Marshal()
 	tx.Fail(err)
 	tx.Put(key, data)
 }

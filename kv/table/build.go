@@ -227,7 +227,7 @@ func (b *builder) scan(tx *txn.Tx, limit *batchLimit) (more bool, err error) {
 				return false, err
 			}
 		}
-		at.pass(rowKey)
+		at.Pass(rowKey)
 	}
 	at.Failure = ""
 	writeProgress(tx, b.keys().Progress(), at)

@@ -16,10 +16,12 @@ import (
 )
 
 type (
-	catalog     = tablecatalog.Catalog
-	indexRecord = tablecatalog.Index
-	indexKeys   = tablecatalog.Layout
-	encoding    = tablecatalog.Encoding
+	catalog         = tablecatalog.Catalog
+	indexRecord     = tablecatalog.Index
+	indexKeys       = tablecatalog.Layout
+	encoding        = tablecatalog.Encoding
+	progress        = tablecatalog.Progress
+	migrationRecord = tablecatalog.Migration
 )
 
 type parsedCatalog struct {

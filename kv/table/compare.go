@@ -328,7 +328,7 @@ func (t *core) compareBatch(from source, x *index, keys indexKeys, at progress, 
 			references.From = bound(keys.ReferenceKey(rowKey))
 		}
 		rows[string(rowKey)] = row
-		at.pass(rowKey)
+		at.Pass(rowKey)
 	}
 	if len(rows) == 0 {
 		return at, nil

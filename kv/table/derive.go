@@ -16,42 +16,6 @@ import (
 // the earlier row in the mark. A reader runs the migrations for both rows, and takes a field from the later result if
 // the earlier row agrees with its own. The other fields never change, so no row is migrated twice.
 
-// updatesAfter returns the updates in a row's mark after this program has replaced the earlier value.
-func (t *core) updatesAfter(c catalog, oldFor []string, mark rowMark, earlier []byte) (updates []tablecatalog.Update) {
-	lacks := t.lackedPaths(c)
-	due := without(oldFor, mark.Owes)
-	for _, u := range mark.Updates { // This program has now chosen the values of the fields that it has.
-		u.Lacks = within(u.Lacks, lacks)
-		u.Migrations = within(u.Migrations, oldFor)
-		u.Due = within(u.Due, oldFor)
-		if len(u.Lacks) > 0 && len(u.Due) > 0 {
-			updates = append(updates, u)
-			due = without(due, u.Due)
-		}
-	}
-	if len(lacks) > 0 && len(due) > 0 {
-		updates = append(updates, tablecatalog.Update{Earlier: earlier, Lacks: lacks, Migrations: due, Due: due})
-	}
-	return updates
-}
-
-// lackedPaths returns the recorded fields that V lacks.
-func (t *core) lackedPaths(c catalog) (paths []string) {
-	for path, kinds := range c.Fields {
-		if !tablecatalog.IsRecord(path) && t.fields().Lacks(path, kinds) {
-			paths = append(paths, path)
-		}
-	}
-	slices.Sort(paths)
-	return paths
-}
-
-func within(names, set []string) []string { return without(names, without(names, set)) }
-
-func without(names, set []string) []string {
-	return slices.DeleteFunc(slices.Clone(names), func(name string) bool { return slices.Contains(set, name) })
-}
-
 // derivedAgain returns a row with the fields that an old program's update has outdated.
 func (t *core) derivedAgain(c catalog, u *tablecatalog.Update, chain []migration, item model.Item) ([]byte, error) {
 	codec, isBuiltin := t.codec.(*rowcodec.Codec)

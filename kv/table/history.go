@@ -50,8 +50,7 @@ func (h *rowHistory) isQuiet(first, last model.Revision) (bool, error) {
 			c, err := tablecatalog.Parse(r.Item.Value)
 			return err == nil && !isMarked(c), nil
 		}
-		var at progress
-		if _, err := progressCodec.Unmarshal(r.Item.Value, &at); err != nil || !at.Done {
+		if at, err := parseProgress(r.Item); err != nil || !at.Done {
 			return false, nil
 		}
 	}

@@ -13,18 +13,21 @@ import (
 // A put keeps the fields that V lacks, because another version of the program relies on them. Reading the stored row
 // for that costs a round trip and can conflict, so a put does it only if there may be such fields.
 
-// lacksFields reports whether the catalog records a field that V lacks. Every put reads the catalog, so it conflicts
-// with the admission of a version that adds one. A field that V declares as removed counts too, because an earlier
-// version still uses it during a rollout and after a rollback.
-func (t *core) lacksFields(c catalog) bool {
+// lackedPaths returns the recorded fields that V lacks. Every put reads the catalog, so it conflicts with the admission
+// of a version that adds one. A field that V declares as removed counts too, because an earlier version still uses it
+// during a rollout and after a rollback.
+func (t *core) lackedPaths(c catalog) (paths []string) {
 	own := t.fields()
 	for path, kinds := range c.Fields {
 		if describesFields(path) && own.Lacks(path, kinds) {
-			return true
+			paths = append(paths, path)
 		}
 	}
-	return false
+	slices.Sort(paths)
+	return paths
 }
+
+func (t *core) lacksFields(c catalog) bool { return len(t.lackedPaths(c)) > 0 }
 
 func describesFields(path string) bool {
 	return !tablecatalog.IsRecord(path) || rowcodec.IsRecord(path)

@@ -76,7 +76,7 @@ func (t *core) noteFirstLook(store *storeState, s migrationState) *firstLook {
 		return first
 	}
 	first := &firstLook{passed: map[string]bool{}}
-	for _, name := range s.order() {
+	for _, name := range s.records.Order() {
 		r := s.records[name]
 		first.passed[name] = r.Done || t.hasAddedFields(r)
 		relation, _ := t.relationTo(first, name, r)

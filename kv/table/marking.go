@@ -109,7 +109,7 @@ func (t *core) viewMigrations(tx *txn.Tx, c catalog) (*writerView, error) {
 	v.expected = t.expectedAt(inTx{tx})
 	v.unfinished = s.unfinished(v.expected)
 	v.lastKey, v.lastRevision = t.lastRecord(s, v.expected)
-	for _, name := range s.order() {
+	for _, name := range s.records.Order() {
 		switch relation, lacks := t.relationTo(first, name, s.records[name]); relation {
 		case lacksAdded:
 			v.lacks[name] = lacks
@@ -130,9 +130,9 @@ func (t *core) viewMigrations(tx *txn.Tx, c catalog) (*writerView, error) {
 // lastRecord returns the key and the revision of the record that was written last among those of the migrations.
 func (t *core) lastRecord(s migrationState, migrations []migration) (key []byte, revision model.Revision) {
 	for _, m := range migrations {
-		if r := s.records[m.name]; r.revision > revision {
+		if r := s.records[m.name]; r.Revision > revision {
 			key = t.migrationKey(m)
-			revision = r.revision
+			revision = r.Revision
 		}
 	}
 	return key, revision
@@ -226,7 +226,7 @@ func (t *core) beginMigrations(tx *txn.Tx, before catalog) error {
 			at.Earlier = t.earlierPrograms(before)
 		}
 		if empty {
-			at.finish(tx)
+			at.Finish(tx.Revision())
 		}
 		if empty && m.convert != nil {
 			if err := t.forgetErased(tx); err != nil {
@@ -275,14 +275,12 @@ func (t *core) planMark(tx *txn.Tx, c catalog, storeKey []byte) (mark rowMark, _
 		}
 	}
 	for _, name := range v.undeclared { // A row that has had the migration keeps it, whatever the program is.
-		if !live || declares(v.owed(v.expected, t.rowKey(storeKey), mark), name) {
+		if !live || !v.records.HasHad(name, t.rowKey(storeKey), mark.RowMark) {
 			return mark, t.undeclaredError(name)
 		}
 	}
 	if live {
-		// An update keeps what a migration has added, so a migrated row must not owe it again.
-		mark.Owes = within(mark.Owes, v.oldFor)
-		mark.Updates = t.updatesAfter(c, v.oldFor, mark, row.Value)
+		mark.RowMark = mark.Updated(v.oldFor, t.lackedPaths(c), row.Value)
 	} else {
 		mark.RowMark = tablecatalog.RowMark{Owes: v.oldFor, Lacks: v.lacks, Strict: len(v.lacks) > 0}
 	}

@@ -102,7 +102,7 @@ func (t *core) pendingMigrations(from source) (pending []migration, _ error) {
 		if err != nil {
 			return nil, err
 		}
-		if !at.Done && (m.refusal == nil || at.isRecorded()) { // checkOrder judges one that was retired before it began.
+		if !at.Done && (m.refusal == nil || at.IsRecorded()) { // checkOrder judges one that was retired before it began.
 			pending = append(pending, m)
 		}
 	}
@@ -125,7 +125,7 @@ func (t *core) migrate(ctx context.Context, db model.DB, m migration, report fun
 			return false, err
 		}
 		if !more {
-			at.finish(tx)
+			at.Finish(tx.Revision())
 		}
 		writeProgress(tx, key, at)
 		tx.OnCommit(func(model.Revision) { report(at.Rows) })
@@ -184,7 +184,7 @@ func (t *core) migrateBatch(tx *txn.Tx, m migration, at *progress, limit *batchL
 		if err != nil {
 			return false, err
 		}
-		at.pass(t.rowKey(item.Key))
+		at.Pass(t.rowKey(item.Key))
 	}
 	return limit.reached(), nil
 }
@@ -199,7 +199,7 @@ func (t *core) planBatch(tx *txn.Tx, m migration, first []byte, limit *batchLimi
 	declared := t.expectedAt(inTx{tx})
 	due := declared[:1+slices.IndexFunc(declared, func(other migration) bool { return other.name == m.name })]
 	behind := migrationState{records: maps.Clone(s.records)}
-	behind.records[m.name] = migrationRecord{progress: progress{Done: true}}
+	behind.records[m.name] = finished
 	var markOf relatedKeys
 	if s.marked {
 		markOf = func(row model.Item) [][]byte { return t.markKeys(row.Key) }

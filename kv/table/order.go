@@ -27,74 +27,26 @@ func retired(name, remedy string) migration {
 	}
 }
 
-// isRecorded reports whether a row may have had the migration. The rehearsal of a conversion changes none.
-func (p progress) isRecorded() bool { return p.Begun || p.Done || p.Rows > 0 }
-
-// order returns the names of the recorded migrations. Those without a place come first, because a version can't add a
-// migration without declaring them.
-func (s migrationState) order() (names []string) {
-	for name, r := range s.records {
-		if r.isRecorded() {
-			names = append(names, name)
-		}
-	}
-	slices.SortFunc(names, func(x, y string) int {
-		a := s.records[x]
-		b := s.records[y]
-		return cmp.Or(cmp.Compare(a.Place, b.Place), cmp.Compare(a.Began, b.Began),
-			cmp.Compare(a.revision, b.revision), cmp.Compare(x, y))
-	})
-	return names
-}
-
 // checkOrder fails if the declared migrations contradict the recorded ones. It counts a retired migration that the
 // store has skipped as done in s.
 func (t *core) checkOrder(from source, s migrationState) error {
 	declared := t.declaredMigrations()
-	isRecorded := func(m migration) bool { return s.records[m.name].isRecorded() }
-	known := len(declared)
-	for known > 0 && !isRecorded(declared[known-1]) {
-		known--
-	}
-	order := s.order()
-	if !s.agrees(order, declared[:known], known < len(declared)) {
-		return t.orderError(order, declared)
+	isRetired := func(i int) bool { return declared[i].refusal != nil }
+	known, agree := s.records.Agree(namesOf(declared), isRetired)
+	if !agree {
+		return t.orderError(s.records.Order(), declared)
 	}
 	for i, m := range declared {
-		if m.refusal == nil || isRecorded(m) {
+		if !isRetired(i) || s.records[m.name].IsRecorded() {
 			continue
 		}
 		if i < known { // The store has had a later one, so it is too late for this one.
-			s.records[m.name] = migrationRecord{progress: progress{Done: true}}
+			s.records[m.name] = finished
 		} else if empty, err := isEmpty(from, t.rows); !empty || err != nil {
 			return cmp.Or(err, fmt.Errorf("table %s: %w", t.name, m.refusal))
 		}
 	}
 	return nil
-}
-
-// agrees reports whether a version's migrations, up to the last that is recorded, begin the order. If the version adds
-// others, it needs all of the order.
-func (s migrationState) agrees(order []string, declared []migration, adds bool) bool {
-	// Releases up to 0.12 record no place, and let a program drop a migration without a declaration.
-	placed := slices.DeleteFunc(slices.Clone(order), func(name string) bool { return s.records[name].Place == 0 })
-	missing := len(order)
-	for i, m := range declared {
-		r := s.records[m.name]
-		switch {
-		case !r.isRecorded() && m.refusal != nil:
-			continue
-		case !r.isRecorded():
-			return false
-		case r.Place == 0:
-		case m.name != placed[0], i+1 < r.Place:
-			return false
-		default:
-			placed = placed[1:]
-		}
-		missing--
-	}
-	return missing == 0 || !adds
 }
 
 // orderError shows the declarations that agree with the order.

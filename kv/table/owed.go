@@ -94,15 +94,13 @@ func (t *core) writeMark(tx *txn.Tx, row model.Item, mark rowMark) error {
 
 // migrationState is the state of a table's migrations at one revision.
 type migrationState struct {
-	records map[string]migrationRecord
+	records tablecatalog.Migrations
 	// marked is set if any row has a mark.
 	marked bool
 }
 
-type migrationRecord struct {
-	progress
-	revision model.Revision
-}
+// finished stands for the record of a migration whose pass has ended.
+var finished = migrationRecord{Progress: progress{Done: true}}
 
 // readMigrations usually takes one request. It fails if the declarations contradict the records.
 func (t *core) readMigrations(from source) (migrationState, error) {
@@ -115,7 +113,7 @@ func (t *core) readMigrations(from source) (migrationState, error) {
 
 func (t *core) readRecords(from source) (migrationState, error) {
 	const undeclared = 16 // The limit keeps the marks, which follow the records, from filling the response.
-	s := migrationState{records: map[string]migrationRecord{}}
+	s := migrationState{records: tablecatalog.Migrations{}}
 	prefix := t.migrationsPrefix()
 	limit := len(t.declaredMigrations()) + undeclared
 	for next, count := []byte(nil), limit; count == limit; {
@@ -129,11 +127,11 @@ func (t *core) readRecords(from source) (migrationState, error) {
 				s.marked = true
 				return s, nil
 			}
-			r := migrationRecord{revision: item.ModRevision}
-			if _, err := progressCodec.Unmarshal(item.Value, &r.progress); err != nil {
-				return s, &DecodeError{StoreKey: item.Key, Err: err}
+			at, err := parseProgress(item)
+			if err != nil {
+				return s, err
 			}
-			s.records[string(name)] = r
+			s.records[string(name)] = migrationRecord{Progress: at, Revision: item.ModRevision}
 			next = successor(name)
 			count++
 		}
@@ -159,12 +157,6 @@ func (s migrationState) unfinished(migrations []migration) (pending []migration)
 	return pending
 }
 
-// isAhead reports whether the pass of a migration has yet to reach a row.
-func (s migrationState) isAhead(name string, rowKey []byte) bool {
-	r := s.records[name]
-	return !r.Done && bytes.Compare(rowKey, r.Next) >= 0
-}
-
 // owed returns the work that a row needs of the migrations: first deriving its fields again, and then those it lacks.
 func (s migrationState) owed(migrations []migration, rowKey []byte, mark rowMark) []migration {
 	var had, lacked, derived []migration
@@ -174,7 +166,7 @@ func (s migrationState) owed(migrations []migration, rowKey []byte, mark rowMark
 			m.lacks = mark.Lacks[m.name]
 			m.strict = mark.Strict
 			lacked = append(lacked, m)
-		case s.isAhead(m.name, rowKey) && !slices.Contains(mark.Has, m.name):
+		case !s.records.HasHad(m.name, rowKey, mark.RowMark):
 			lacked = append(lacked, m)
 		case len(mark.Updates) > 0:
 			had = append(had, m)
@@ -196,33 +188,20 @@ func (s migrationState) owed(migrations []migration, rowKey []byte, mark rowMark
 	return append(derived, lacked...)
 }
 
-// paid returns the mark of a row that is now in the form of these migrations.
+// paid returns the mark of a row after some work of owed.
 func (s migrationState) paid(work []migration, rowKey []byte, mark rowMark) rowMark {
-	var names []string
+	mark.RowMark = s.records.Paid(namesOf(work), rowKey, mark.RowMark)
+	return mark
+}
+
+func namesOf(work []migration) (names []string) {
 	for _, m := range work {
 		if m.update == nil {
 			names = append(names, m.name)
 		}
-		for _, m := range m.chain {
-			names = append(names, m.name)
-		}
+		names = append(names, namesOf(m.chain)...)
 	}
-	mark.Owes = without(mark.Owes, names)
-	updates := mark.Updates
-	mark.Updates = nil
-	for _, u := range updates {
-		u.Due = without(u.Due, names)
-		if len(u.Due) > 0 {
-			mark.Updates = append(mark.Updates, u)
-		}
-	}
-	mark.Has = slices.DeleteFunc(slices.Clone(mark.Has), func(name string) bool { return !s.isAhead(name, rowKey) })
-	for _, name := range names {
-		if s.isAhead(name, rowKey) && !slices.Contains(mark.Has, name) {
-			mark.Has = append(mark.Has, name)
-		}
-	}
-	return mark
+	return names
 }
 
 func declares(migrations []migration, name string) bool {

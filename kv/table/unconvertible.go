@@ -152,7 +152,7 @@ func (t *core) replaceUnconvertible(tx *txn.Tx, c catalog, row encodedRow, opts 
 	if err := t.putAdmitted(tx, c, row.storeKey, row.data, opts); err != nil {
 		return err
 	}
-	at.pass(t.rowKey(row.storeKey))
+	at.Pass(t.rowKey(row.storeKey))
 	writeProgress(tx, t.migrationKey(m), at)
 	return nil
 }

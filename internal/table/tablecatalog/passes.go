@@ -103,7 +103,7 @@ func (p Passes) equal(other Passes) bool { return !p.isAheadOf(other) && !other.
 
 // hasHad reports whether a row with a mark has had a migration.
 func (p Passes) hasHad(name string, rowKey []byte, mark RowMark) bool {
-	return !slices.Contains(mark.Owes, name) && (slices.Contains(mark.Has, name) || p[name].hasPassed(rowKey))
+	return mark.hasHad(name, p[name].hasPassed(rowKey))
 }
 
 // carry returns the mark that says about a row, beside the records to, what mark says beside p. If moving is set, the

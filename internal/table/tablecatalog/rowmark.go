@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"crypto/sha256"
 	"reflect"
+	"slices"
 
 	"github.com/ledgerkv/ledgerkv/internal/table/rowcodec"
 )
@@ -62,6 +63,39 @@ func (m RowMark) IsLate() bool { return len(m.Owes)+len(m.Updates) > 0 }
 
 // IsEmpty reports whether the row needs no mark.
 func (m RowMark) IsEmpty() bool { return !m.IsLate() && len(m.Has) == 0 }
+
+func (m RowMark) hasHad(name string, passed bool) bool {
+	return !slices.Contains(m.Owes, name) && (passed || slices.Contains(m.Has, name))
+}
+
+// Updated returns the mark after a program has replaced the earlier value. That program lacks the migrations oldFor,
+// and the paths lacks.
+func (m RowMark) Updated(oldFor, lacks []string, earlier []byte) RowMark {
+	// An update keeps what a migration has added, so a migrated row must not owe it again.
+	m.Owes = within(m.Owes, oldFor)
+	due := without(oldFor, m.Owes)
+	updates := m.Updates
+	m.Updates = nil
+	for _, u := range updates { // The program has now chosen the values of the fields that it has.
+		u.Lacks = within(u.Lacks, lacks)
+		u.Migrations = within(u.Migrations, oldFor)
+		u.Due = within(u.Due, oldFor)
+		if len(u.Lacks) > 0 && len(u.Due) > 0 {
+			m.Updates = append(m.Updates, u)
+			due = without(due, u.Due)
+		}
+	}
+	if len(lacks) > 0 && len(due) > 0 {
+		m.Updates = append(m.Updates, Update{Earlier: earlier, Lacks: lacks, Migrations: due, Due: due})
+	}
+	return m
+}
+
+func within(names, set []string) []string { return without(names, without(names, set)) }
+
+func without(names, set []string) []string {
+	return slices.DeleteFunc(slices.Clone(names), func(name string) bool { return slices.Contains(set, name) })
+}
 
 func digestOfRow(value []byte) []byte {
 	sum := sha256.Sum256(value)

@@ -4,12 +4,10 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"reflect"
 	"slices"
 	"strconv"
 	"strings"
 
-	"github.com/ledgerkv/ledgerkv/internal/table/rowcodec"
 	"github.com/ledgerkv/ledgerkv/internal/table/tablecatalog"
 	"github.com/ledgerkv/ledgerkv/internal/table/tablekey"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -130,11 +128,7 @@ func (t *Table) readFailures(ctx context.Context) error {
 		if err != nil && !t.r.denied(err) {
 			return err
 		}
-		var progress struct {
-			Failure string `msgpack:"failure"`
-		}
-		// A progress that is missing or damaged has no failure.
-		_, _ = rowcodec.Msgpack(reflect.TypeOf(progress)).Unmarshal(item.Value, &progress)
+		progress, _ := tablecatalog.ParseProgress(item.Value) // One that is missing or damaged has no failure.
 		if progress.Failure != "" {
 			t.Indexes[i].State = "failed"
 			t.Indexes[i].Failure = progress.Failure
