@@ -3,7 +3,6 @@ package table
 import (
 	"encoding/json"
 	"errors"
-	"fmt"
 	"reflect"
 	"strings"
 	"time"
@@ -74,7 +73,7 @@ func newRowCodec(codec Codec, t reflect.Type) (rowCodec, string, error) {
 	case *JSON:
 		return rowcodec.JSON(t), "json", nil
 	}
-	return customCodec{codec}, "custom:" + nameOf(codec), nil
+	return rowcodec.Custom{Codec: codec}, "custom:" + nameOf(codec), nil
 }
 
 // newLocalizer returns the function for core.localize.
@@ -99,36 +98,3 @@ func nameOf(codec Codec) string {
 	name, _, _ := strings.Cut(reflect.TypeOf(codec).String(), "[")
 	return strings.TrimPrefix(name, "*")
 }
-
-// customCodec is a user's Codec as a rowCodec.
-type customCodec struct{ codec Codec }
-
-func (c customCodec) Marshal(pointer any) ([]byte, error) {
-	value := reflect.ValueOf(pointer).Elem()
-	data, err := c.codec.Marshal(value.Interface())
-	if err != nil {
-		return nil, err
-	}
-	if err := c.codec.Unmarshal(data, reflect.New(value.Type()).Interface()); err != nil {
-		return nil, fmt.Errorf("it cannot be read back by its Codec: %w", err)
-	}
-	return data, nil
-}
-
-func (c customCodec) Unmarshal(data []byte, pointer any) (bool, error) {
-	return false, c.codec.Unmarshal(data, pointer)
-}
-
-func (customCodec) ForIndexes(_ []byte, pointer any) any { return pointer }
-
-func (customCodec) KeepUnknown(_, updated []byte, _ rowcodec.Recorded) ([]byte, error) {
-	return updated, nil
-}
-
-func (customCodec) KeepsNoAddress() bool { return false }
-
-func (customCodec) Class() string { return "" }
-
-func (customCodec) Kinds() []rowcodec.FieldKind { return nil }
-
-func (customCodec) Records() rowcodec.Recorded { return nil }

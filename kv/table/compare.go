@@ -299,7 +299,7 @@ func (c *comparer) continueInBackground(ctx context.Context) {
 	if running.Load() >= maxComparing {
 		return
 	}
-	c.shared.background.start(ctx, c.db, nil, func(ctx context.Context) error {
+	c.shared.rest.Start(ctx, c.db, nil, func(ctx context.Context) error {
 		defer running.Add(-1)
 		if running.Add(1) > maxComparing {
 			return nil

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/ledgerkv/ledgerkv/internal/table/background"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/txn"
 )
@@ -16,9 +17,9 @@ import (
 func (t *core) awaitMigrations(ctx context.Context, db model.DB) error {
 	state := t.stores.of(db)
 	for {
-		run := t.workAt(ctx, db).migrating.start(ctx, db, state, t.migrationWork(db))
-		err := run.owner.stalls.wait(ctx, run)
-		if !run.isForeignFailure(state) {
+		run := t.workAt(ctx, db).migrating.Start(ctx, db, &state.owner, t.migrationWork(db))
+		err := run.WaitUnlessStalled(ctx)
+		if !run.IsForeignFailure(&state.owner) {
 			return t.preparationError(err)
 		}
 	}
@@ -26,8 +27,8 @@ func (t *core) awaitMigrations(ctx context.Context, db model.DB) error {
 
 // startMigrations begins the run of awaitMigrations, unless the process has done so before.
 func (t *core) startMigrations(ctx context.Context, db model.DB) {
-	if task := &t.workAt(ctx, db).migrating; !task.tried.Load() {
-		task.start(ctx, db, t.stores.of(db), t.migrationWork(db))
+	if task := &t.workAt(ctx, db).migrating; !task.Tried() {
+		task.Start(ctx, db, &t.stores.of(db).owner, t.migrationWork(db))
 	}
 }
 
@@ -54,9 +55,9 @@ func (t *core) preparationError(err error) error {
 }
 
 // startPreparing begins all of Prepare's work, or returns the run in progress. It leaves dropped indexes as they are.
-func (t *core) startPreparing(ctx context.Context, db model.DB, state *storeState) *taskRun {
+func (t *core) startPreparing(ctx context.Context, db model.DB, state *storeState) *background.Run {
 	state.attempted.Store(true)
-	return t.workAt(ctx, db).preparing.start(ctx, db, state, func(ctx context.Context) error {
+	return t.workAt(ctx, db).preparing.Start(ctx, db, &state.owner, func(ctx context.Context) error {
 		if len(t.declaredMigrations()) > 0 { // Two runs of a migration would conflict on every batch.
 			if err := t.awaitMigrations(ctx, db); err != nil {
 				return err
@@ -72,8 +73,8 @@ func (t *core) awaitPreparing(ctx context.Context, db model.DB) error {
 	state := t.stores.of(db)
 	for {
 		run := t.startPreparing(ctx, db, state)
-		err := run.wait(ctx)
-		if !run.isForeignFailure(state) {
+		err := run.Wait(ctx)
+		if !run.IsForeignFailure(&state.owner) {
 			return t.preparationError(err)
 		}
 	}
@@ -83,7 +84,7 @@ func (t *core) awaitPreparing(ctx context.Context, db model.DB) error {
 // Prepare or Build, so that work which fails doesn't burden every call.
 func (t *core) prepareOnce(ctx context.Context, db model.DB) {
 	state := t.stores.of(db)
-	if !state.attempted.Swap(true) && !t.workAt(ctx, db).preparing.tried.Load() {
+	if !state.attempted.Swap(true) && !t.workAt(ctx, db).preparing.Tried() {
 		t.startPreparing(ctx, db, state)
 	}
 }

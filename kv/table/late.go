@@ -297,33 +297,23 @@ var errTooManyLate = errors.New("old programs have created too many rows to migr
 func (t *core) readLate(from source, s migrationState) (lateRows, error) {
 	late := lateRows{}
 	size := 0
-	rowOf := func(mark model.Item) [][]byte { return replacePrefix([]model.Item{mark}, t.marksPrefix(), t.rows) }
-	for marks, err := range scanAhead(from, startingAt(t.marksPrefix(), nil, 0), rowOf) {
+	for marked, err := range t.markedRows(from, t.marksPrefix()) {
+		var mark rowMark
+		if err == nil {
+			mark, err = parseMark(marked.mark, marked.row)
+		}
 		if err != nil {
 			return nil, err
 		}
-		for len(marks) > 0 {
-			rows, err := getLeading(from, replacePrefix(marks, t.marksPrefix(), t.rows))
-			if err != nil {
-				return nil, err
-			}
-			for i, row := range rows {
-				mark, err := parseMark(marks[i], row)
-				if err != nil {
-					return nil, err
-				}
-				if row.Key == nil || !mark.IsLate() {
-					continue
-				}
-				if owed := s.owed(t.expectedAt(from), t.rowKey(row.Key), mark); len(owed) > 0 {
-					late[string(row.Key)] = t.migrateInMemory(owed, row)
-					size += len(late[string(row.Key)].Value)
-				}
-			}
-			if len(late) > maxLateRows || size > maxLateBytes {
-				return nil, fmt.Errorf("table %s: %w", t.name, errTooManyLate)
-			}
-			marks = marks[len(rows):]
+		owed := s.owed(t.expectedAt(from), t.rowKey(marked.row.Key), mark)
+		if !mark.IsLate() || len(owed) == 0 {
+			continue
+		}
+		row := t.migrateInMemory(owed, marked.row)
+		late[string(row.Key)] = row
+		size += len(row.Value)
+		if len(late) > maxLateRows || size > maxLateBytes {
+			return nil, fmt.Errorf("table %s: %w", t.name, errTooManyLate)
 		}
 	}
 	return late, nil

@@ -273,7 +273,7 @@ func (t *core) migrateRow(tx *txn.Tx, step rowMigration, limit *batchLimit) (dat
 	if err != nil {
 		return nil, err
 	}
-	t.stateAt(inTx{tx}).stalls.during(func() { data, err = t.migratedBy(c, step.owed, step.row) })
+	t.stateAt(inTx{tx}).owner.Migrating(func() { data, err = t.migratedBy(c, step.owed, step.row) })
 	limit.add(max(len(step.row.Value), len(data))) // A migration may make small rows large.
 	return data, err
 }

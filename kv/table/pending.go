@@ -48,25 +48,37 @@ func (t *core) pendingRows(from source, r indexRecord, keys indexKeys) iter.Seq2
 		if r.State != tablecatalog.Building {
 			return
 		}
-		rowOf := func(mark model.Item) [][]byte { return replacePrefix([]model.Item{mark}, keys.Marks(), t.rows) }
-		for marks, err := range scanAhead(from, startingAt(keys.Marks(), nil, 0), rowOf) {
-			if err != nil {
-				yield(model.Item{}, err)
+		for marked, err := range t.markedRows(from, keys.Marks()) {
+			if !yield(marked.row, err) {
 				return
 			}
-			for storeKeys := replacePrefix(marks, keys.Marks(), t.rows); len(storeKeys) > 0; {
-				rows, err := getLeading(from, storeKeys)
-				if err != nil {
-					yield(model.Item{}, err)
-					return
+		}
+	}
+}
+
+type markedRow struct{ mark, row model.Item }
+
+// markedRows yields the rows that have a key under the prefix marks. An error is the last element.
+func (t *core) markedRows(from source, marks string) iter.Seq2[markedRow, error] {
+	return func(yield func(markedRow, error) bool) {
+		rowOf := func(mark model.Item) [][]byte { return replacePrefix([]model.Item{mark}, marks, t.rows) }
+		for chunk, err := range scanAhead(from, startingAt(marks, nil, 0), rowOf) {
+			for err == nil && len(chunk) > 0 {
+				var rows []model.Item
+				if rows, err = getLeading(from, replacePrefix(chunk, marks, t.rows)); err != nil {
+					break
 				}
-				for _, row := range rows {
+				for i, row := range rows {
 					row.Key = bytes.Clone(row.Key) // A caller that keeps the key must not keep the value with it.
-					if row.Key != nil && !yield(row, nil) {
+					if row.Key != nil && !yield(markedRow{chunk[i], row}, nil) {
 						return
 					}
 				}
-				storeKeys = storeKeys[len(rows):]
+				chunk = chunk[len(rows):]
+			}
+			if err != nil {
+				yield(markedRow{}, err)
+				return
 			}
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
+	"github.com/ledgerkv/ledgerkv/internal/table/background"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -49,7 +50,7 @@ func (t *core) describe(details []any) string {
 // tableWork is the work of a first use.
 type tableWork struct {
 	// migrating is the part of preparing that runs the migrations.
-	preparing, migrating task
+	preparing, migrating background.Task
 	// catchingUp has an element while a caller indexes pending rows.
 	catchingUp chan struct{}
 	// builds is how far writes have last seen the builds of indexes.
@@ -64,8 +65,9 @@ func (t *core) workAt(ctx context.Context, db model.DB) *tableWork {
 // comparisonTurns is what the comparisons of an index share if their functions have the same name.
 type comparisonTurns struct {
 	// awaiting has an element while a call compares the rows that it waits for. The next can then read its record.
-	awaiting   chan struct{}
-	background task
+	awaiting chan struct{}
+	// rest compares the other rows.
+	rest background.Task
 	// mismatch is the number of rows up to a mismatch that has been found, or 0. Calls wait for those rows too.
 	mismatch atomic.Int64
 }

@@ -81,7 +81,7 @@ func (t *core) rehearseBatch(tx *txn.Tx, m migration, limit *batchLimit) (more b
 		if err != nil {
 			return false, err
 		}
-		t.stateAt(from).stalls.during(func() { err = t.rehearseRow(c, m, item) })
+		t.stateAt(from).owner.Migrating(func() { err = t.rehearseRow(c, m, item) })
 		if err != nil {
 			return false, fmt.Errorf("%w; no row was converted, so the earlier version can replace it", err)
 		}

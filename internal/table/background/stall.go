@@ -1,4 +1,4 @@
-package table
+package background
 
 import (
 	"context"
@@ -19,32 +19,35 @@ const (
 
 var errStalled = fmt.Errorf("a migration has spent over %v on one row; it must not query its own table", stallTime)
 
-// stalls counts the calls of migrations that have been running for stallTime.
-type stalls struct{ count atomic.Int32 }
+// Owner stands for the Table and the DB that do some work.
+type Owner struct {
+	// stalled counts the calls of migrations that have been running for stallTime.
+	stalled atomic.Int32
+}
 
-// during runs the migrations of one row.
-func (s *stalls) during(migrate func()) {
-	timer := time.AfterFunc(stallTime, func() { s.count.Add(1) })
+// Migrating runs the migrations of one row.
+func (o *Owner) Migrating(migrate func()) {
+	timer := time.AfterFunc(stallTime, func() { o.stalled.Add(1) })
 	defer func() {
 		if !timer.Stop() {
-			s.count.Add(-1)
+			o.stalled.Add(-1)
 		}
 	}()
 	migrate()
 }
 
-// wait is run.wait, but fails with errStalled during a stall.
-func (s *stalls) wait(ctx context.Context, run *taskRun) error {
+// WaitUnlessStalled is Wait, but fails during a stall.
+func (r *Run) WaitUnlessStalled(ctx context.Context) error {
 	ticker := time.NewTicker(stallCheckInterval)
 	defer ticker.Stop()
 	for {
 		select {
-		case <-run.done:
-			return run.err
+		case <-r.done:
+			return r.err
 		case <-ctx.Done():
 			return fmt.Errorf("gave up waiting for a migration, which continues in the background: %w", ctx.Err())
 		case <-ticker.C:
-			if s.count.Load() > 0 {
+			if r.owner.stalled.Load() > 0 {
 				return errStalled
 			}
 		}

@@ -1,4 +1,4 @@
-package table
+package leasepool
 
 import (
 	"testing"
@@ -8,7 +8,7 @@ import (
 )
 
 func TestRowsWithManyDifferentTTLsKeepSharingLeases(t *testing.T) {
-	var pool leasePool
+	var pool Pool
 	first := pool.slotAt(0, time.Hour)
 	for i := range time.Duration(1100) {
 		pool.slotAt(0, i*time.Second)

@@ -1,4 +1,4 @@
-package table
+package background
 
 import (
 	"context"
@@ -11,32 +11,31 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
-// task is work on a store that outlasts the call which begins it. It has one run at a time.
-type task struct {
+// Task is work on a store that outlasts the call which begins it. It has one run at a time.
+type Task struct {
 	mu sync.Mutex
 	// running is nil between runs.
-	running *taskRun
-	// tried is set once a run has begun, unless that has ended with a session, such as that of a request.
-	tried atomic.Bool
+	running *Run
+	tried   atomic.Bool
 }
 
-type taskRun struct {
-	// owner is the state of the Table and the DB that do the work.
-	owner *storeState
+// Run is one attempt at a task.
+type Run struct {
+	owner *Owner
 	// done is closed once err is set.
 	done chan struct{}
 	err  error
 }
 
-// start begins a run unless one is in progress, and returns the run. That keeps the values of ctx, which a wrapper of
+// Start begins a run unless one is in progress, and returns the run. That keeps the values of ctx, which a wrapper of
 // the store may need, but ends only with the work or the store. A host waits for it when it closes.
-func (t *task) start(ctx context.Context, db model.DB, owner *storeState, work func(context.Context) error) *taskRun {
+func (t *Task) Start(ctx context.Context, db model.DB, owner *Owner, work func(context.Context) error) *Run {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.running != nil {
 		return t.running
 	}
-	run := &taskRun{owner: owner, done: make(chan struct{})}
+	run := &Run{owner: owner, done: make(chan struct{})}
 	t.running = run
 	t.tried.Store(true)
 	go func() {
@@ -46,7 +45,10 @@ func (t *task) start(ctx context.Context, db model.DB, owner *storeState, work f
 	return run
 }
 
-func (t *task) end(run *taskRun) {
+// Tried reports whether a run has begun, unless that has ended with a session, such as that of a request.
+func (t *Task) Tried() bool { return t.tried.Load() }
+
+func (t *Task) end(run *Run) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.running = nil
@@ -56,8 +58,8 @@ func (t *task) end(run *taskRun) {
 	close(run.done)
 }
 
-// wait returns the result of the run, or the error of ctx. The run continues in that case.
-func (r *taskRun) wait(ctx context.Context) error {
+// Wait returns the result of the run, or the error of ctx. The run continues in that case.
+func (r *Run) Wait(ctx context.Context) error {
 	select {
 	case <-r.done:
 		return r.err
@@ -66,9 +68,9 @@ func (r *taskRun) wait(ctx context.Context) error {
 	}
 }
 
-// isForeignFailure reports whether another owner's run has failed. The cause may be that one's function, wrapper or
+// IsForeignFailure reports whether another owner's run has failed. The cause may be that one's function, wrapper or
 // session, so a caller has to try for itself.
-func (r *taskRun) isForeignFailure(own *storeState) bool {
+func (r *Run) IsForeignFailure(own *Owner) bool {
 	select {
 	case <-r.done:
 		return r.err != nil && r.owner != own
