@@ -28,13 +28,6 @@ const (
 	undeclared
 )
 
-const (
-	// buildsRecord is the record of the catalog with the last maxBuilds builds that have prepared or written the
-	// table, oldest first.
-	buildsRecord = "# builds"
-	maxBuilds    = 8
-)
-
 // BeforeMigration declares that this program is older than a migration, so that the rows which it creates need that,
 // and returns t. Declare it only if an error asks for it. That happens if a program is built anew without a migration
 // that has added no field, because it then looks like one that should have declared [Table.RetireMigration].
@@ -169,7 +162,7 @@ func (t *core) identities() []string { return []string{t.version().Digest(), t.b
 // earlierPrograms returns the identities in a catalog, except this program's. A later program that only deletes the
 // declaration of a migration shares its version.
 func (t *core) earlierPrograms(c catalog) []string {
-	all := slices.Concat(c.VersionDigests(), c.Fields[buildsRecord])
+	all := slices.Concat(c.VersionDigests(), c.Builds())
 	if last := c.LastVersion(); len(last.Paths) > 0 && !c.Admitted(last) { // Release 0.11 has admitted it.
 		all = append(all, last.Digest())
 	}
@@ -180,16 +173,11 @@ func (t *core) earlierPrograms(c catalog) []string {
 // than a migration that adds no field.
 func (t *core) recordBuild(tx *txn.Tx, c catalog) catalog {
 	c = t.latestCatalog(tx, c)
-	if t.hasRecordedBuild(c) {
-		return c
+	if !t.hasRecordedBuild(c) {
+		c = c.WithBuild(t.buildID())
+		t.writeCatalog(tx, c)
 	}
-	builds := c.Fields[buildsRecord]
-	c.Fields = withKinds(c.Fields, nil) // a copy, because parsed catalogs are shared
-	c.Fields[buildsRecord] = slices.Concat(builds[max(0, len(builds)+1-maxBuilds):], []string{t.buildID()})
-	t.writeCatalog(tx, c)
 	return c
 }
 
-func (t *core) hasRecordedBuild(c catalog) bool {
-	return slices.Contains(c.Fields[buildsRecord], t.buildID())
-}
+func (t *core) hasRecordedBuild(c catalog) bool { return slices.Contains(c.Builds(), t.buildID()) }

@@ -21,12 +21,14 @@ func (v *view) withoutLate(entries []model.Item) []model.Item {
 // useLate makes a view take these rows from memory.
 func (q *selection) useLate(v *view, late lateRows) {
 	v.late = late
+	v.partial = q.from != lowest || q.to != highest
 	if len(late) > 0 && q.index != nil {
 		v.isLateEntry = func(entry model.Item) bool { return late.has(q.storeKeysOf(v, []model.Item{entry})[0]) }
 	}
 }
 
-// unindexedRows yields the rows whose entries a query has to compute. One on which a migration fails has none.
+// unindexedRows yields the rows whose entries a query has to compute. If a migration fails on one, a query for
+// part of the index reports it under its stored values. It must neither vanish, nor fail the queries for other rows.
 func (t *core) unindexedRows(from source, r indexRecord, keys indexKeys, v *view) iter.Seq2[model.Item, error] {
 	return func(yield func(model.Item, error) bool) {
 		for row, err := range t.pendingRows(from, r, keys) {
@@ -36,7 +38,7 @@ func (t *core) unindexedRows(from source, r indexRecord, keys indexKeys, v *view
 		}
 		for row := range v.late.sorted() {
 			switch {
-			case row.err != nil:
+			case row.err != nil && !v.partial:
 				v.unreadable = append(v.unreadable, t.decodeLate(row))
 			case !row.deleted && !yield(row.Item, nil):
 				return

@@ -327,6 +327,8 @@ func TestABadLateRowStopsNoOtherRowAndNoPrepare(t *testing.T) {
 		require.ErrorIs(t, err, errNegativePrice)
 		require.Len(t, rows, 3)
 		require.Equal(t, []string{"b"}, keysOf(t, s.byTotal.Where(20).Rows(ctx, db)))
+		_, err = s.byTotal.Where(0).First(ctx, db)
+		require.ErrorIs(t, err, errNegativePrice, "the row is found under its stored value")
 		_, err = s.byTotal.Where(10).First(ctx, db)
 		requireDuplicate(t, err, "a", "twin")
 

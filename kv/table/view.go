@@ -72,6 +72,8 @@ type view struct {
 	duplicates map[string]error
 	// unreadable are the pending rows whose index values can't be computed.
 	unreadable []decoded
+	// partial is set unless the query selects all keys.
+	partial bool
 	// late has the rows that come from memory. isLateEntry, if set, recognizes their stored entries.
 	late        lateRows
 	isLateEntry func(model.Item) bool
