@@ -433,6 +433,7 @@ func TestAVersionThatTheTableHasNotHadIsOldIfItLacksAFilledField(t *testing.T) {
 		require.NoError(t, table.Prepare(ctx, store, orders))
 		old := table.NewWith[string, earlier]("orders", opts).On(store)
 		require.NoError(t, old.Put(ctx, "old", earlier{Lines: map[string]*saleV1{"x": {2}}}))
+		time.Sleep(time.Second) // Its first use ends, so that the next version is compared with the current one.
 		require.NoError(t, table.Prepare(ctx, store, orders))
 		later := table.NewWith[string, withoutNote]("orders", opts).On(store)
 		require.NoError(t, later.Put(ctx, "later", withoutNote{Lines: map[string]*line{"x": {2, 20}}}))
