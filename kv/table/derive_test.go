@@ -139,3 +139,20 @@ func TestAMigrationThatFailsAfterAnOldUpdateLosesNothing(t *testing.T) {
 		require.Equal(t, map[string]int{"bad": 50, "free": 20, "slow": 40}, totalsOf(t, s.Query().Rows(ctx, store)))
 	})
 }
+
+func TestAReaderReturnsTheResultThatAnotherHasStoredFirst(t *testing.T) {
+	onEachDB(t, func(t *testing.T, ctx context.Context, db kv.DB) {
+		for _, name := range []string{"get", "update", "query"} {
+			beginRollout(t, db)
+			createOld(t, db, map[string]int{"b": 2})
+			slower := salesAfterDrop().Migrate("total", func(key string, row *saleV2) error {
+				row.Total = -1 // A random value would differ too.
+				_, err := newSales().On(db).Get(t.Context(), key)
+				return err
+			})
+			totals := saleReads(t, db, kv.Linearizable)[name](sales{Table: slower})
+			require.Equal(t, map[string]int{"a": 10, "b": 20}, totals, name)
+			require.NoError(t, slower.Drop(ctx, db, table.BulkOptions{}))
+		}
+	})
+}

@@ -185,14 +185,15 @@ func (t *core) getMigrated(from source, storeKey []byte) (model.Item, bool, erro
 		return t.getMigrated(from, storeKey)
 	}
 	late := t.migrateInMemory(owed, item)
-	stored := 0
+	outdated := false
 	if late.err == nil && maySettle(from) {
-		stored, _ = t.settle(ctx, db, [][]byte{storeKey}) // After a failure, the caller gets the row from memory.
+		done, err := t.settle(ctx, db, [][]byte{storeKey})
+		outdated = done.outdates(1, err)
 	}
 	if len(unfinished) > 0 {
 		t.migrateSoon(ctx, db)
 	}
-	if stored > 0 {
+	if outdated {
 		if err := from.restart(); err != nil {
 			return item, false, err
 		}
@@ -284,7 +285,7 @@ func (t *core) settleOrRead(from source, s migrationState, tracked bool) (_ late
 	}
 	if canMigrate && maySettle(from) {
 		ctx, db := from.store()
-		if stored, _ := t.settleAll(ctx, db); stored > 0 { // After a failure, the caller gets the rows from memory.
+		if done, err := t.settleAll(ctx, db); done.outdates(len(late), err) {
 			return nil, true, from.restart()
 		}
 	}
@@ -353,25 +354,35 @@ func (t *core) checkLateRows(tx *txn.Tx, x *index, rowKey []byte, added []string
 	return nil
 }
 
-// settleAll passes once over the marked rows, and returns how many it has settled.
-func (t *core) settleAll(ctx context.Context, db model.DB) (stored int, _ error) {
+// settlement counts the late rows that a reader has stored, and those that it could not.
+type settlement struct{ stored, failed int }
+
+// outdates reports whether a reader that has migrated some rows in memory must read them again. A row that it has
+// neither stored nor failed on was written by another program, whose result counts. err is the error of settling.
+func (s settlement) outdates(rows int, err error) bool {
+	return s.stored > 0 || (err == nil && s.failed < rows)
+}
+
+// settleAll passes once over the marked rows.
+func (t *core) settleAll(ctx context.Context, db model.DB) (done settlement, _ error) {
 	for next := []byte(nil); ; {
 		rowKeys, err := listKeys(&snapshot{ctx: ctx, db: db}, t.marksPrefix(), next, defaultBatchRows)
 		if len(rowKeys) == 0 {
-			return stored, err
+			return done, err
 		}
-		count, err := t.settle(ctx, db, t.storeKeys(rowKeys))
-		stored += count
+		batch, err := t.settle(ctx, db, t.storeKeys(rowKeys))
+		done.stored += batch.stored
+		done.failed += batch.failed
 		if err != nil || len(rowKeys) < defaultBatchRows {
-			return stored, err
+			return done, err
 		}
 		next = successor(rowKeys[len(rowKeys)-1])
 	}
 }
 
-// settle runs the declared migrations that rows owe, and removes the marks that are no longer needed. It returns the
-// number of rows that it has migrated. A row on which a migration fails stays as it is, and its readers get the error.
-func (t *core) settle(ctx context.Context, db model.DB, storeKeys [][]byte) (stored int, _ error) {
+// settle runs the declared migrations that rows owe, and removes the marks that are no longer needed. A row on which
+// a migration fails stays as it is, and its readers get the error.
+func (t *core) settle(ctx context.Context, db model.DB, storeKeys [][]byte) (done settlement, _ error) {
 	err := inBatches(ctx, db, len(storeKeys), func(tx *txn.Tx, limit *batchLimit) (more bool, _ error) {
 		if missing, err := t.isMissing(tx); missing || err != nil { // It was dropped, and must not come back.
 			return false, err
@@ -387,23 +398,26 @@ func (t *core) settle(ctx context.Context, db model.DB, storeKeys [][]byte) (sto
 			return false, err
 		}
 		t.prefetchRows(tx, storeKeys[:min(limit.size, len(storeKeys))])
-		passed, migrated := 0, 0
+		passed, migrated, failed := 0, 0, 0
 		for ; passed < len(storeKeys) && !limit.reached(); passed++ {
 			owed, err := t.settleRow(tx, s, storeKeys[passed], limit)
 			if tx.Err() != nil {
 				return false, tx.Err()
 			}
-			if owed && err == nil {
+			if err != nil {
+				failed++
+			} else if owed {
 				migrated++
 			}
 		}
 		tx.OnCommit(func(model.Revision) {
 			storeKeys = storeKeys[passed:]
-			stored += migrated
+			done.stored += migrated
+			done.failed += failed
 		})
 		return passed < len(storeKeys), nil
 	})
-	return stored, err
+	return done, err
 }
 
 // settleRow reports whether the row has owed a migration. An error that doesn't fail tx has changed nothing.
