@@ -16,7 +16,7 @@ type rowHistory struct {
 	table *core
 	ctx   context.Context
 	db    model.DB
-	// expected has the migrations that the rows must have had.
+	// expected has the migrations that the rows may need.
 	expected []migration
 	// states has the states that have been read, by revision.
 	states map[model.Revision]migrationState
@@ -78,7 +78,7 @@ func (h *rowHistory) at(revision model.Revision, row model.Item) (lateRow, error
 			return lateRow{}, err
 		}
 	}
-	if owed := s.owed(h.expected, t.rowKey(row.Key), mark); len(owed) > 0 {
+	if owed := s.owed(s.expected, t.rowKey(row.Key), mark); len(owed) > 0 {
 		return t.migrateInMemory(owed, row), nil
 	}
 	return lateRow{Item: row}, nil

@@ -72,13 +72,11 @@ func (t *core) noteFirstLook(store *storeState, s migrationState) *firstLook {
 	for _, name := range s.records.Order() {
 		r := s.records[name]
 		first.passed[name] = r.Done || t.hasAddedFields(r)
-		relation, _ := t.relationTo(first, name, r)
-		if relation == undeclared || (relation == follows && t.hasAddedFields(r)) {
+		if t.isAssumed(first, name, r) {
 			first.assumed = append(first.assumed, retired(name, "declare it with its function, and call Prepare, "+
 				"or declare BeforeMigration if this version is older"))
 		}
 	}
-	first.assumed = slices.DeleteFunc(first.assumed, func(m migration) bool { return t.declares(m.name) })
 	if len(first.assumed) > 0 {
 		t.assumes.Store(true)
 	}
@@ -86,17 +84,30 @@ func (t *core) noteFirstLook(store *storeState, s migrationState) *firstLook {
 	return store.firstLook.Load()
 }
 
-// expectedAt returns the migrations that each row must have had before this program returns it.
+// isAssumed reports whether the program lacks a migration, and must not return a row without it.
+func (t *core) isAssumed(first *firstLook, name string, r migrationRecord) bool {
+	relation, _ := t.relationTo(first, name, r)
+	return relation == undeclared || (relation == follows && !t.declares(name) && t.hasAddedFields(r))
+}
+
+// expectedAt returns the migrations that expectedIn may return.
 func (t *core) expectedAt(from source) []migration {
-	declared := t.declaredMigrations()
-	if !t.assumes.Load() {
-		return declared
+	if t.assumes.Load() {
+		if first := t.stateAt(from).firstLook.Load(); first != nil {
+			return slices.Concat(first.assumed, t.declaredMigrations())
+		}
 	}
-	var assumed []migration
+	return t.declaredMigrations()
+}
+
+// expectedIn returns the migrations that each row must have had before this program returns it. What the first look has
+// assumed may not hold in s: the table may have been dropped or restored since, or a wrapper may lead to another.
+func (t *core) expectedIn(from source, s migrationState) (expected []migration) {
 	if first := t.stateAt(from).firstLook.Load(); first != nil {
-		assumed = slices.DeleteFunc(slices.Clone(first.assumed), func(m migration) bool { return t.declares(m.name) })
+		isOutdated := func(m migration) bool { return !t.isAssumed(first, m.name, s.records[m.name]) }
+		expected = slices.DeleteFunc(slices.Clone(first.assumed), isOutdated)
 	}
-	return append(assumed, declared...)
+	return append(expected, t.declaredMigrations()...)
 }
 
 func (t *core) declares(name string) bool { return declares(t.declaredMigrations(), name) }

@@ -11,6 +11,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
 	"github.com/ledgerkv/ledgerkv/kv/table"
+	"github.com/ledgerkv/ledgerkv/kv/undo"
 )
 
 // salesAfterDrop is the version whose author has deleted the declaration of the migration.
@@ -167,5 +168,59 @@ func TestAnOutdatedReplicaMakesNoWriterLookOld(t *testing.T) {
 
 		require.ErrorIs(t, salesAfterDrop().On(behind).Put(ctx, "new", saleV2{3, 30}), table.ErrEncodingMismatch)
 		require.Equal(t, map[string]int{"a": 10}, totalsOf(t, mended.Query().Rows(ctx, db)))
+	})
+}
+
+func TestAProgramWithoutAMigrationOutlastsItsRecord(t *testing.T) {
+	for _, removal := range []string{"drop", "undo"} {
+		t.Run(removal, func(t *testing.T) {
+			onStore(t, func(t *testing.T, ctx context.Context, store *kv.Store) {
+				require.NoError(t, salesAfterDrop().On(store).Put(ctx, "a", saleV2{Price: 1}))
+				before := currentRevision(t, store)
+				require.NoError(t, table.Prepare(ctx, store, salesWithoutIndex()))
+				reverted := salesAfterDrop()
+				require.Equal(t, 10, totalInUpdate(t, store, reverted, "a"))
+
+				if removal == "drop" {
+					require.NoError(t, reverted.Drop(ctx, store, table.BulkOptions{}))
+				} else {
+					opts := undo.Options{Prefix: []byte("sales/"), Revision: before, Overwrite: true}
+					_, err := undo.Prefix(ctx, store, opts)
+					require.NoError(t, err)
+				}
+				require.NoError(t, reverted.On(store).Put(ctx, "a", saleV2{2, 1}))
+				require.Equal(t, map[string]int{"a": 1}, totalsOf(t, reverted.Query().Rows(ctx, store)))
+				require.Equal(t, 1, totalInUpdate(t, store, reverted, "a"))
+				for name, get := range saleGets(ctx, store) {
+					row, err := get(reverted, "a")
+					require.NoError(t, err, name)
+					require.Equal(t, saleV2{2, 1}, row, name)
+				}
+				for batch, err := range reverted.Watch(ctx, store, table.WatchOptions{Initial: true}) {
+					require.NoError(t, err)
+					require.NoError(t, batch.Events[0].Err)
+					break
+				}
+			})
+		})
+	}
+}
+
+// The program's first look finds a table that was created with the migration, and so can't show it to be old.
+func TestAnOldProgramMarksItsRowsWhateverItsFirstLookHasFound(t *testing.T) {
+	onStore(t, func(t *testing.T, ctx context.Context, store *kv.Store) {
+		require.NoError(t, salesWithoutIndex().On(store).Put(ctx, "a", saleV2{1, 10}))
+		old := salesAfterDrop()
+		require.Equal(t, 10, totalInUpdate(t, store, old, "a"))
+		require.NoError(t, old.Drop(ctx, store, table.BulkOptions{}))
+		require.NoError(t, old.On(store).Put(ctx, "a", saleV2{Price: 1}))
+
+		next := table.New[string, saleV3]("sales").
+			Migrate("total", func(_ string, row *saleV3) error { return addTotal(row.Price, &row.Total) })
+		require.NoError(t, table.Prepare(ctx, store, next))
+		require.NoError(t, old.On(store).Put(ctx, "late", saleV2{Price: 2}))
+		row, err := next.On(store).Get(ctx, "late")
+		require.NoError(t, err)
+		require.Equal(t, 20, row.Total)
 	})
 }

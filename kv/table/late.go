@@ -88,16 +88,16 @@ type settled struct {
 
 // migrationsAt is readMigrations for a reader.
 func (t *core) migrationsAt(from source) (migrationState, error) {
-	declared := t.expectedAt(from)
+	count := len(t.expectedAt(from))
 	s, err := t.readMigrations(from.untracked())
 	if err != nil {
 		return s, err
 	}
 	inside, isTx := from.untracked().(untracked)
 	isUpdate := isTx && !inside.tx.Internal().ReadOnly // It sees its own writes, which may never commit.
-	if !isUpdate && len(s.unfinished(declared)) == 0 {
-		known := &settled{migrations: len(declared)}
-		known.lastKey, known.lastRevision = t.lastRecord(s, declared)
+	if !isUpdate && len(s.expected) > 0 && len(s.unfinished(s.expected)) == 0 {
+		known := &settled{migrations: count}
+		known.lastKey, known.lastRevision = t.lastRecord(s, s.expected)
 		t.stateAt(from).settled.Store(known)
 	}
 	return s, nil
@@ -155,8 +155,7 @@ func (t *core) owedBy(from source, row model.Item) (owed, unfinished []migration
 	if err != nil {
 		return nil, nil, err
 	}
-	declared := t.expectedAt(from)
-	return s.owed(declared, t.rowKey(row.Key), mark), s.unfinished(declared), nil
+	return s.owed(s.expected, t.rowKey(row.Key), mark), s.unfinished(s.expected), nil
 }
 
 // maySettle reports whether a reader may write late rows and start over.
@@ -231,15 +230,14 @@ func (t *core) migrateSoon(ctx context.Context, db model.DB) {
 // lateRowsOf returns the rows that a query has to take from memory. It first waits for any unfinished pass.
 // If tracked is set, a transaction conflicts with the creation of another late row.
 func (t *core) lateRowsOf(from source, tracked bool) (lateRows, error) {
-	declared := t.expectedAt(from)
-	if len(declared) == 0 {
+	if len(t.expectedAt(from)) == 0 {
 		return nil, nil
 	}
 	s, err := t.migrationsAt(from)
 	if err != nil {
 		return nil, err
 	}
-	if unfinished := s.unfinished(declared); len(unfinished) > 0 {
+	if unfinished := s.unfinished(s.expected); len(unfinished) > 0 {
 		// A table that doesn't exist has no records, and a read must not create it.
 		if empty, err := isEmpty(from, t.rows); empty || err != nil {
 			return nil, err
@@ -306,7 +304,7 @@ func (t *core) readLate(from source, s migrationState) (lateRows, error) {
 		if err != nil {
 			return nil, err
 		}
-		owed := s.owed(t.expectedAt(from), t.rowKey(marked.row.Key), mark)
+		owed := s.owed(s.expected, t.rowKey(marked.row.Key), mark)
 		if !mark.IsLate() || len(owed) == 0 {
 			continue
 		}
@@ -435,7 +433,7 @@ func (t *core) settleRow(tx *txn.Tx, s migrationState, storeKey []byte, limit *b
 		limit.add(0)
 		return false, t.writeMark(tx, row, rowMark{stored: mark.stored})
 	}
-	step := rowMigration{row: row, owed: s.owed(t.expectedAt(inTx{tx}), t.rowKey(storeKey), mark)}
+	step := rowMigration{row: row, owed: s.owed(s.expected, t.rowKey(storeKey), mark)}
 	step.mark = s.paid(step.owed, t.rowKey(storeKey), mark)
 	step.late = mark.IsLate()
 	if len(step.owed) == 0 && !step.mark.IsEmpty() {

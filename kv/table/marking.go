@@ -63,8 +63,8 @@ type writerView struct {
 	lacks  map[string][]string
 	// undeclared names the migrations with that relation.
 	undeclared []string
-	// expected has the migrations that the program's rows have had, and unfinished those whose pass has not ended.
-	expected, unfinished []migration
+	// unfinished has the expected migrations whose pass has not ended.
+	unfinished []migration
 	// lastKey and lastRevision identify the record of a declared migration that was written last.
 	lastKey      []byte
 	lastRevision model.Revision
@@ -106,7 +106,7 @@ func (t *core) viewMigrations(tx *txn.Tx, c catalog) (*writerView, error) {
 	}
 	first := t.noteFirstLook(store, s)
 	v := &writerView{migrationState: s, stamp: stamp, declared: len(declared), lacks: map[string][]string{}}
-	v.expected = t.expectedAt(inTx{tx})
+	v.expected = t.expectedIn(inTx{tx}, s) // This may be the first look.
 	v.unfinished = s.unfinished(v.expected)
 	v.lastKey, v.lastRevision = t.lastRecord(s, v.expected)
 	for _, name := range s.records.Order() {

@@ -196,8 +196,7 @@ func (t *core) planBatch(tx *txn.Tx, m migration, first []byte, limit *batchLimi
 	if err != nil {
 		return nil, err
 	}
-	declared := t.expectedAt(inTx{tx})
-	due := declared[:1+slices.IndexFunc(declared, func(other migration) bool { return other.name == m.name })]
+	due := s.expected[:1+slices.IndexFunc(s.expected, func(other migration) bool { return other.name == m.name })]
 	behind := migrationState{records: maps.Clone(s.records)}
 	behind.records[m.name] = finished
 	var markOf relatedKeys

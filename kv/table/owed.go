@@ -97,6 +97,8 @@ type migrationState struct {
 	records tablecatalog.Migrations
 	// marked is set if any row has a mark.
 	marked bool
+	// expected is the result of expectedIn.
+	expected []migration
 }
 
 // finished stands for the record of a migration whose pass has ended.
@@ -108,6 +110,7 @@ func (t *core) readMigrations(from source) (migrationState, error) {
 	if err != nil {
 		return s, t.explainDenial(err)
 	}
+	s.expected = t.expectedIn(from, s)
 	return s, t.checkOrder(from, s)
 }
 
