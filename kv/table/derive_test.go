@@ -156,3 +156,29 @@ func TestAReaderReturnsTheResultThatAnotherHasStoredFirst(t *testing.T) {
 		}
 	})
 }
+
+func TestAPanicOnALateRowConcernsOnlyThatRow(t *testing.T) {
+	declare := func() *table.Table[string, saleV2] {
+		return salesAfterDrop().Migrate("total", func(_ string, row *saleV2) error {
+			row.Total = 100 / row.Price
+			return nil
+		})
+	}
+	onStore(t, func(t *testing.T, ctx context.Context, store *kv.Store) {
+		createOld(t, store, map[string]int{"a": 1})
+		s := declare()
+		require.NoError(t, table.Prepare(ctx, store, s))
+		require.NoError(t, s.On(store).Put(ctx, "free", saleV2{0, 7}))
+
+		require.NoError(t, oldSales().On(store).Put(ctx, "free", saleV1{4}))
+		row, err := s.On(store).Get(ctx, "free")
+		require.NoError(t, err)
+		require.Equal(t, saleV2{4, 7}, row)
+
+		createOld(t, store, map[string]int{"late": 2, "panics": 0})
+		require.Equal(t, map[string]int{"late": 50}, totalsOf(t, s.Query().From("l").To("m").Rows(ctx, store)))
+		require.NoError(t, table.Prepare(ctx, store, declare()))
+		_, err = s.On(store).Get(ctx, "panics")
+		require.ErrorContains(t, err, "divide by zero")
+	})
+}

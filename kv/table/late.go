@@ -54,12 +54,7 @@ func (t *core) migrateInMemory(owed []migration, item model.Item) lateRow {
 	if last := t.stores.parsed.Load(); last != nil {
 		c = last.catalog
 	}
-	var data []byte
-	var err error
-	fault.Catch(&err, func() (err error) { // A mirror runs this, and a panic concerns only one of its rows.
-		data, err = t.migratedBy(c, owed, item)
-		return err
-	})
+	data, err := t.migratedBy(c, owed, item)
 	switch {
 	case errors.Is(err, ErrDeleteRow):
 		return lateRow{Item: item, deleted: true}

@@ -9,6 +9,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/internal/table/tablecatalog"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/txn"
@@ -340,14 +341,10 @@ func (t *core) migratedBy(c catalog, migrations []migration, item model.Item) (_
 		return nil, t.errorOfRow(item.Key, errTooManyMigrating)
 	}
 	for i := 0; i < len(migrations) && err == nil; i++ {
-		switch m := migrations[i]; {
-		case m.update != nil:
-			item.Value, err = t.derivedAgain(c, m.update, m.chain, item)
-		case m.lacks != nil:
-			item.Value, err = t.migratedIfFilling(c, m, item)
-		default:
-			item.Value, err = t.migrated(c, m, item)
-		}
+		fault.Catch(&err, func() (err error) { // Like an error, a panic concerns only this row.
+			item.Value, err = t.migrated(c, migrations[i], item)
+			return err
+		})
 	}
 	return item.Value, err
 }
@@ -355,6 +352,10 @@ func (t *core) migratedBy(c catalog, migrations []migration, item model.Item) (_
 // migrated returns a row as a migration leaves it.
 func (t *core) migrated(c catalog, m migration, item model.Item) ([]byte, error) {
 	switch {
+	case m.update != nil:
+		return t.derivedAgain(c, m.update, m.chain, item)
+	case m.lacks != nil:
+		return t.migratedIfFilling(c, m, item)
 	case m.refusal != nil:
 		return nil, t.errorOfRow(item.Key, m.refusal)
 	case m.convert != nil:
