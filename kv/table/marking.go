@@ -127,10 +127,11 @@ func (t *core) viewMigrations(tx *txn.Tx, c catalog) (*writerView, error) {
 	return v, nil
 }
 
-// lastRecord returns the key and the revision of the record that was written last among those of the migrations.
+// lastRecord returns the key and the revision of the record that was written last among those of the migrations. Of
+// several that a restore has written together, it takes the last in their order, which is the first to be reverted.
 func (t *core) lastRecord(s migrationState, migrations []migration) (key []byte, revision model.Revision) {
 	for _, m := range migrations {
-		if r := s.records[m.name]; r.Revision > revision {
+		if r := s.records[m.name]; r.Revision >= max(revision, 1) {
 			key = t.migrationKey(m)
 			revision = r.Revision
 		}

@@ -226,3 +226,24 @@ func TestAGetOfAMigratedRowTakesOneRequest(t *testing.T) {
 		}
 	})
 }
+
+// A restore into an empty store gives all records one revision.
+func TestAGetNoticesThatOnlyTheLastOfTwoRestoredMigrationsIsReverted(t *testing.T) {
+	onStore(t, func(t *testing.T, ctx context.Context, store *kv.Store) {
+		beginRollout(t, store)
+		restoreEarlier := backUp(t, store)
+		s := salesWithoutIndex().Migrate("twice", func(_ string, row *saleV2) error {
+			row.Total *= 2
+			return nil
+		})
+		require.NoError(t, table.Prepare(ctx, store, s))
+		restoreLater := backUp(t, store)
+		require.NoError(t, s.Drop(ctx, store, table.BulkOptions{}))
+		for _, restore := range []func(){restoreLater, restoreEarlier} {
+			restore()
+			row, err := s.On(store).Get(ctx, "a")
+			require.NoError(t, err)
+			require.Equal(t, 20, row.Total)
+		}
+	})
+}
