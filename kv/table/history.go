@@ -2,6 +2,7 @@ package table
 
 import (
 	"context"
+	"errors"
 	"slices"
 
 	"github.com/ledgerkv/ledgerkv/internal/table/tablecatalog"
@@ -119,7 +120,10 @@ func (h *rowHistory) mirrored(rows []model.Item) ([]lateRow, error) {
 				revision = now
 			}
 			late, err := h.at(revision, row)
-			if err != nil {
+			if revision != now && errors.Is(err, ErrEncodingMismatch) {
+				// The row may be older than a retired migration. Its successor follows, so the mirror must not stop.
+				late = lateRow{Item: row, err: err}
+			} else if err != nil {
 				return nil, err
 			}
 			result = append(result, late)
