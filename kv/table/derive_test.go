@@ -182,3 +182,14 @@ func TestAPanicOnALateRowConcernsOnlyThatRow(t *testing.T) {
 		require.ErrorContains(t, err, "divide by zero")
 	})
 }
+
+func TestVerifyJudgesDuplicatesByTheMigratedRows(t *testing.T) {
+	onStore(t, func(t *testing.T, ctx context.Context, store *kv.Store) {
+		beginRollout(t, store)
+		s := newSales()
+		createOld(t, store, map[string]int{"b": 1})
+		require.ErrorIs(t, s.byTotal.Verify(ctx, store), table.ErrDuplicate)
+		require.NoError(t, oldSales().On(store).Put(ctx, "b", saleV1{2}))
+		require.NoError(t, s.byTotal.Verify(ctx, store))
+	})
+}
