@@ -132,7 +132,7 @@ func TestAMigrationBringsBackNoTableThatWasDropped(t *testing.T) {
 		createOld(t, store, map[string]int{"late": 2})
 		dropping.before = drop
 		_, err = s.On(dropping).Get(ctx, "late")
-		require.NoError(t, err)
+		require.ErrorIs(t, err, kv.ErrNotFound)
 		time.Sleep(time.Second)
 		require.Empty(t, dump(t, store, "sales/"), "during the migration of a late row")
 	})
