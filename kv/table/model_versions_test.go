@@ -2,9 +2,9 @@ package table_test
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"maps"
-	"math/rand/v2"
 	"reflect"
 	"slices"
 	"strings"
@@ -45,6 +45,11 @@ type (
 		Count       int32
 		Box         weighedCarton
 	}
+	movedParcel struct {
+		_           struct{} `table:"removed=Qty"`
+		Email, City string
+		Box         countedCarton
+	}
 
 	carton         struct{ Size int32 }
 	weighedCarton  struct{ Size, Weight int32 }
@@ -55,6 +60,38 @@ type (
 		Length int32
 	}
 )
+
+// jsonPacked is like packed, but its methods write any T as JSON.
+type jsonPacked[T any] struct{ V T }
+
+func (p jsonPacked[T]) MarshalBinary() ([]byte, error) { return json.Marshal(struct{ V T }(p)) }
+
+func (p *jsonPacked[T]) UnmarshalBinary(data []byte) error {
+	return json.Unmarshal(data, (*struct{ V T })(p))
+}
+
+// These are the encodings of the row types that have marshaling methods.
+const (
+	jsonMethods = "JSON methods"
+	gobMethods  = "gob methods"
+)
+
+var jsonParcelTypes = []parcelType{
+	newPackedType[jsonPacked[plainParcel[int32, carton]]](jsonMethods),
+	newPackedType[jsonPacked[bareParcel[carton]]](jsonMethods),
+	newPackedType[jsonPacked[notedParcel[weighedCarton]]](jsonMethods),
+	newPackedType[jsonPacked[taggedParcel]](jsonMethods),
+	newPackedType[jsonPacked[renamedParcel]](jsonMethods),
+	newPackedType[jsonPacked[replacedParcel]](jsonMethods),
+}
+
+var gobParcelTypes = []parcelType{
+	newPackedType[packed[plainParcel[int32, carton]]](gobMethods),
+	newPackedType[packed[bareParcel[carton]]](gobMethods),
+	newPackedType[packed[notedParcel[weighedCarton]]](gobMethods),
+	newPackedType[packed[renamedParcel]](gobMethods),
+	newPackedType[packed[replacedParcel]](gobMethods),
+}
 
 var parcelTypes = []parcelType{
 	newParcelType[plainParcel[int32, carton]](),
@@ -71,6 +108,7 @@ var parcelTypes = []parcelType{
 	newParcelType[taggedParcel](),
 	newParcelType[renamedParcel](),
 	newParcelType[replacedParcel](),
+	newParcelType[movedParcel](),
 }
 
 // parcelType describes a row type by the stored paths of its fields, such as "Box.Size".
@@ -78,12 +116,22 @@ type parcelType struct {
 	reflect.Type
 	leaves  map[string]reflect.StructField
 	removed []string
+	// methods is the encoding of its marshaling methods, or empty.
+	methods string
 	declare func(v parcelVersion, build string) *parcelTable
 }
 
 func newParcelType[V any]() parcelType {
 	p := parcelType{Type: reflect.TypeFor[V](), leaves: map[string]reflect.StructField{}, declare: declareParcels[V]}
 	p.addFields(p.Type, "", nil)
+	return p
+}
+
+// newPackedType describes a type whose methods store its only field. The paths are those within that field.
+func newPackedType[V any](methods string) parcelType {
+	p := parcelType{Type: reflect.TypeFor[V](), leaves: map[string]reflect.StructField{}, declare: declareParcels[V]}
+	p.methods = methods
+	p.addFields(p.Field(0).Type, "", []int{0})
 	return p
 }
 
@@ -125,6 +173,17 @@ func (p parcelType) renames(old parcelType) bool {
 	return false
 }
 
+// moves reports whether a field of old is in p's Box.
+func (p parcelType) moves(old parcelType) bool {
+	return slices.ContainsFunc(old.beyond(p), func(path string) bool { return p.leaves["Box."+path].Type != nil })
+}
+
+// canChange reports whether p can change a row with these unknown fields. In gob it can't keep them, only erase them.
+func (p parcelType) canChange(unknown []string) bool {
+	isUndeclared := func(path string) bool { return !slices.Contains(p.removed, path) }
+	return p.methods != gobMethods || !slices.ContainsFunc(unknown, isUndeclared)
+}
+
 // retypes reports whether a field is a number in one type and a string in the other.
 func (p parcelType) retypes(old parcelType) bool {
 	for path, f := range p.leaves {
@@ -134,6 +193,19 @@ func (p parcelType) retypes(old parcelType) bool {
 		}
 	}
 	return false
+}
+
+// addPaths adds the fields of p that a row lacks, as zero.
+func (p parcelType) addPaths(row fields) {
+	for path := range p.leaves {
+		row[path] += 0
+	}
+}
+
+// unknown returns the fields of a row that p lacks.
+func (p parcelType) unknown(row fields) []string {
+	isKnown := func(path string) bool { return p.leaves[path].Type != nil }
+	return slices.DeleteFunc(slices.Collect(maps.Keys(row)), isKnown)
 }
 
 func (p parcelType) read(pointer any) fields {
@@ -163,55 +235,18 @@ type parcelVersion struct {
 	parcelType
 	codec   table.Codec
 	indexes indexSet
-	// finished declares a migration that was done before the table had rows, and so must never run.
-	finished bool
-	// retired declares that migration as retired.
-	retired bool
-	// fills is the field to which a migration adds filling(key), or empty. That field has an index too.
-	fills string
+	// migrations ends with the one that fills the fields of filler, if that is set.
+	migrations []parcelMigration
+	filler
+	// refusal is the error for a version that the guide does not allow.
+	refusal error
+	// mistake is what is wrong with its migrations, or empty.
+	mistake string
 }
-
-func filling(key int) int { return 100 + key }
 
 func (v parcelVersion) String() string {
-	return fmt.Sprintf("%v, codec %T, indexes %+v, finished migration %t, retired %t, fills %q",
-		v.Type, v.codec, v.indexes, v.finished, v.retired, v.fills)
-}
-
-func drawFirstVersion(random *rand.Rand) parcelVersion {
-	indexes, _ := indexSet{}.evolve(random)
-	return parcelVersion{
-		parcelType: parcelTypes[random.IntN(len(parcelTypes))],
-		codec:      []table.Codec{nil, table.JSON{}}[random.IntN(2)],
-		indexes:    indexes,
-		finished:   random.IntN(2) == 0,
-	}
-}
-
-// drawNext returns a next version, and the error with which it must be refused. That is nil if the guide allows it.
-func (v parcelVersion) drawNext(random *rand.Rand) (next parcelVersion, refusal error) {
-	next = v
-	indexes, unversioned := v.indexes.evolve(random)
-	if unversioned { // Nothing else changes, because the table may accept that much of the version.
-		next.indexes = indexSet{}
-		for field, d := range v.indexes {
-			d.Folded = true
-			next.indexes[field] = d
-		}
-		return next, table.ErrIndexMismatch
-	}
-	next.indexes = indexes
-	next.parcelType = parcelTypes[random.IntN(len(parcelTypes))]
-	next.retired = v.finished && random.IntN(2) == 0
-	if added := next.beyond(v.parcelType); len(added) > 0 && random.IntN(4) > 0 {
-		next.fills = added[random.IntN(len(added))]
-	} else if random.IntN(2) == 0 {
-		next.fills = next.paths()[0] // A field of Box, which v mostly has too.
-	}
-	if next.renames(v.parcelType) || next.retypes(v.parcelType) {
-		return next, table.ErrEncodingMismatch
-	}
-	return next, nil
+	return fmt.Sprintf("%v, codec %T, indexes %+v, migrations %v, %+v, mistake %q",
+		v.Type, v.codec, v.indexes, v.migrations, v.filler, v.mistake)
 }
 
 // parcelTable is the table of one run of a version, with rows as fields. A nil tx selects the call on db.
@@ -264,21 +299,16 @@ func declareParcels[V any](v parcelVersion, build string) *parcelTable {
 	return p
 }
 
-// declareParcelMigrations declares migrations that add to a field, so that each run shows.
 func declareParcelMigrations[V any](v parcelVersion, parcels *table.Table[int, V]) {
-	addTo := func(path string) func(int, *V) error {
-		return func(key int, value *V) error {
-			v.write(value, fields{path: v.read(value)[path] + filling(key)})
-			return nil
+	for _, migration := range v.migrations {
+		if migration.retired {
+			parcels.RetireMigration(migration.name)
+			continue
 		}
-	}
-	if v.retired {
-		parcels.RetireMigration("finished")
-	} else if v.finished {
-		parcels.Migrate("finished", addTo("City"))
-	}
-	if v.fills != "" {
-		parcels.Migrate("fill", addTo(v.fills))
+		parcels.Migrate(migration.name, func(key int, value *V) error {
+			v.write(value, migration.changes(key, v.read(value)))
+			return nil
+		})
 	}
 }
 
