@@ -18,9 +18,9 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv"
 )
 
-// TestProgramsShareATable runs the two versions of testdata/orders/customers.go side by side, of which one is built
+// TestProgramsShareATable runs two versions of testdata/orders/customers.go side by side, of which one is built
 // with the last release and one with this library. A row prints as {Email City Orders}, and in version 2 with its
-// Credit, to which a migration adds 100.
+// Credit, to which a migration adds 100. Version 3 instead has Points, to which a migration adds 10 for each order.
 func TestProgramsShareATable(t *testing.T) {
 	t.Parallel()
 	require.NotContains(t, []string{*releasedOrders, *currentOrders}, "", "run this test with .ci/check upgrade")
@@ -29,6 +29,10 @@ func TestProgramsShareATable(t *testing.T) {
 		"the new schema has the release":  func(s *sharedTable) { s.rollOutAndBack(*currentOrders, *releasedOrders) },
 		"only the library changes":        (*sharedTable).changeOnlyTheLibrary,
 		"rows await their migration":      (*sharedTable).changeRowsThatAwaitMigration,
+		"this library finishes a pass":    func(s *sharedTable) { s.finishPass(*releasedOrders, *currentOrders) },
+		"the release finishes a pass":     func(s *sharedTable) { s.finishPass(*currentOrders, *releasedOrders) },
+		"the release derives a field":     func(s *sharedTable) { s.updateInOldPrograms(*releasedOrders) },
+		"this library derives a field":    func(s *sharedTable) { s.updateInOldPrograms(*currentOrders) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -115,6 +119,61 @@ func (s *sharedTable) changeRowsThatAwaitMigration() {
 	}
 }
 
+// finishPass kills one program in the middle of its migration's pass, and has the other finish that. In between, the
+// old schema writes on both sides of the pass with both libraries.
+func (s *sharedTable) finishPass(first, second string) {
+	oldPrograms := []*customerService{s.start(*releasedOrders, 1), s.start(*currentOrders, 1)}
+	oldPrograms[0].do("load 600")
+	killed := s.launch(first, "-customers", "3", "-stall", "k400")
+	killed.expect("prepare", "stalled")
+	eventually(s.t, "the pass begins", func() bool { return strings.Contains(string(s.row("k000").Value), "Points") })
+	killed.kill()
+	require.NotContains(s.t, string(s.row("k400").Value), "Points", "the pass has not ended")
+
+	for i, old := range oldPrograms {
+		old.do(fmt.Sprintf(`create a%d {"Email": "a%[1]d", "Orders": 3}`, i))
+		old.do(fmt.Sprintf(`create z%d {"Email": "z%[1]d", "Orders": 3}`, i))
+		old.do(fmt.Sprintf(`update k00%d {"City": "Oslo"}`, i), fmt.Sprintf("order k50%d", i))
+	}
+	for _, program := range []string{second, first} {
+		next := s.start(program, 3)
+		next.expect("where points 30", "[a0 a1 z0 z1]")
+		next.expect("where points 20", "[k500 k501]")
+		next.expect("where city Oslo", "[k000 k001]")
+		next.expect("count points 10", "598")
+		next.do("verify")
+	}
+}
+
+// updateInOldPrograms has the old schema update rows that a program has migrated. Points follow only the updates that
+// are made with this library, because the release doesn't store the earlier row.
+func (s *sharedTable) updateInOldPrograms(migrating string) {
+	released, current := s.start(*releasedOrders, 1), s.start(*currentOrders, 1)
+	released.do("load 4")
+	first := s.start(migrating, 3)
+	first.do("prepare", `update k002 {"Points": 7}`, `update k003 {"Points": 7}`)
+	first.kill()
+	released.do("order k000", "order k002")
+	current.do("order k001", "order k001", "order k003")
+
+	for _, program := range []string{*currentOrders, *releasedOrders} {
+		next := s.start(program, 3)
+		next.expect("get k000", "{0@x  2 10}")
+		next.expect("get k001", "{1@x  3 30}")
+		next.expect("where points 30", "[k001]")
+		next.expect("where points 7", "[k002 k003]")
+		next.do("verify")
+		next.kill() // The release must be the first to see the next update.
+	}
+
+	// The release doesn't derive Points again, but it must not take the updated row for one without the migration.
+	current.do("order k001")
+	releasedNext := s.start(*releasedOrders, 3)
+	releasedNext.expect("get k001", "{1@x  4 30}")
+	releasedNext.do(`update k001 {"Points": 5}`)
+	s.start(*currentOrders, 3).expect("get k001", "{1@x  4 5}")
+}
+
 // checkUniqueness has each program refuse an email that the other has written.
 func (s *sharedTable) checkUniqueness(a, b *customerService) {
 	for _, pair := range [][2]*customerService{{a, b}, {b, a}} {
@@ -170,10 +229,16 @@ func newSharedTable(t *testing.T) *sharedTable {
 	return &sharedTable{t: t, endpoint: endpoint, db: db}
 }
 
-// leaseOf returns the lease of a row that has a TTL.
-func (s *sharedTable) leaseOf(key string) kv.LeaseID {
+// row returns a row as it is stored.
+func (s *sharedTable) row(key string) kv.Item {
 	item, err := s.db.Get(patient(s.t), []byte("customers/row/"+key))
 	require.NoError(s.t, err)
+	return item
+}
+
+// leaseOf returns the lease of a row that has a TTL.
+func (s *sharedTable) leaseOf(key string) kv.LeaseID {
+	item := s.row(key)
 	require.NotZero(s.t, item.Lease, "%s has lost its TTL", key)
 	return item.Lease
 }
@@ -182,6 +247,7 @@ func (s *sharedTable) leaseOf(key string) kv.LeaseID {
 type customerService struct {
 	t        *testing.T
 	name     string
+	process  *os.Process
 	requests io.Writer
 	output   *os.File
 	answers  *bufio.Reader
@@ -189,7 +255,16 @@ type customerService struct {
 
 // start starts a program. Only the release has to call Prepare.
 func (s *sharedTable) start(program string, version int) *customerService {
-	cmd := exec.Command(program, "-endpoints", s.endpoint, "-customers", fmt.Sprint(version))
+	p := s.launch(program, "-customers", fmt.Sprint(version))
+	if program == *releasedOrders {
+		p.do("prepare")
+	}
+	return p
+}
+
+// launch starts a program, and makes no request.
+func (s *sharedTable) launch(program string, flags ...string) *customerService {
+	cmd := exec.Command(program, append([]string{"-endpoints", s.endpoint}, flags...)...)
 	requests, err := cmd.StdinPipe()
 	require.NoError(s.t, err)
 	output, stdout, err := os.Pipe()
@@ -198,12 +273,13 @@ func (s *sharedTable) start(program string, version int) *customerService {
 	s.t.Cleanup(func() { output.Close() })
 	cmd.Stdout = stdout
 	startCommand(s.t, cmd)
-	p := &customerService{t: s.t, name: cmd.String(), requests: requests, output: output}
+	p := &customerService{t: s.t, name: cmd.String(), process: cmd.Process, requests: requests, output: output}
 	p.answers = bufio.NewReader(output)
-	if program == *releasedOrders {
-		p.do("prepare")
-	}
 	return p
+}
+
+func (p *customerService) kill() {
+	require.NoError(p.t, p.process.Kill(), p.name)
 }
 
 func (p *customerService) send(request string) {

@@ -7,7 +7,9 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"maps"
 	"os"
+	"strconv"
 	"strings"
 	"time"
 
@@ -26,6 +28,10 @@ type (
 		Email, City    string
 		Orders, Credit int
 	}
+	customerV3 struct {
+		Email, City    string
+		Orders, Points int
+	}
 )
 
 func init() {
@@ -36,8 +42,10 @@ func init() {
 			run = declareV1().serve
 		case "2":
 			run = declareV2().serve
+		case "3":
+			run = declareV3().serve
 		default:
-			return errors.New("expected 1 or 2")
+			return errors.New("expected 1, 2 or 3")
 		}
 		return nil
 	})
@@ -81,6 +89,34 @@ func declareV2() customers[customerV2] {
 	}
 }
 
+// stallAt is the key at which the migration of version 3 prints "stalled", and never returns.
+var stallAt = flag.String("stall", "", "stall the migration of version 3 at this `key`")
+
+// declareV3 is another successor of version 1. It derives a field from one that version 1 changes.
+func declareV3() customers[customerV3] {
+	rows := table.New[string, customerV3]("customers")
+	rows.Migrate("award-points", func(key string, c *customerV3) error {
+		if key == *stallAt {
+			fmt.Println("stalled")
+			select {}
+		}
+		c.Points += 10 * c.Orders // A second run would show.
+		return nil
+	})
+	return customers[customerV3]{
+		rows: rows,
+		indexes: map[string]*table.Secondary[string, string, customerV3]{
+			"email":  table.UniqueIndex(rows, "email", func(c customerV3) string { return c.Email }),
+			"city":   table.Index(rows, "city", func(c customerV3) string { return c.City }),
+			"points": table.Index(rows, "points", func(c customerV3) string { return fmt.Sprint(c.Points) }),
+		},
+		order: func(c *customerV3) {
+			c.Orders++
+			c.Points += 10
+		},
+	}
+}
+
 // serve answers each line of standard input with one line. A request is a verb, a name and an argument.
 func (s customers[V]) serve(ctx context.Context, c *client.Client) {
 	requests := bufio.NewScanner(os.Stdin)
@@ -110,6 +146,14 @@ func (s customers[V]) answer(ctx context.Context, c *client.Client, verb, name, 
 			keys = append(keys, row.Key)
 		}
 		return fmt.Sprint(keys), nil
+	case "count":
+		count, err := s.indexes[name].Where(argument).Count(ctx, c)
+		return fmt.Sprint(count), err
+	case "load":
+		count, err := strconv.Atoi(name)
+		check(err)
+		_, err = s.rows.On(c).Load(ctx, maps.All(s.numbered(count)), table.BulkOptions{})
+		return "ok", err
 	case "prepare":
 		return "ok", table.Prepare(ctx, c, s.rows)
 	case "verify":
@@ -120,6 +164,17 @@ func (s customers[V]) answer(ctx context.Context, c *client.Client, verb, name, 
 		return "ok", err
 	}
 	return "ok", client.Update(ctx, c, func(tx *client.Tx) error { return s.write(tx, verb, name, argument) })
+}
+
+// numbered returns the rows k000, k001 and so on, each with one order.
+func (s customers[V]) numbered(count int) map[string]V {
+	rows := map[string]V{}
+	for i := range count {
+		var row V
+		check(json.Unmarshal(fmt.Appendf(nil, `{"Email": "%d@x", "Orders": 1}`, i), &row))
+		rows[fmt.Sprintf("k%03d", i)] = row
+	}
+	return rows
 }
 
 // write changes a row. The argument is a TTL for expire, and otherwise has the fields to set, as JSON.
