@@ -69,9 +69,9 @@ func (t *core) orderError(order []string, declared []migration) error {
 	for i, name := range names {
 		needed[i] = cmp.Or(calls[name], fmt.Sprintf("RetireMigration(%q)", name))
 		if calls[name] == "" {
-			advice = "; if you have renamed a migration, restore its name instead, or it will run again"
+			advice = "if you have renamed one, restore its name, since it would run again under another; otherwise "
 		}
 	}
 	return fmt.Errorf("table %s: %w: the store has had the migrations (%s), and this version's contradict that order; "+
-		"declare %s%s", t.name, ErrEncodingMismatch, strings.Join(order, ", "), strings.Join(needed, ", "), advice)
+		"%sdeclare %s", t.name, ErrEncodingMismatch, strings.Join(order, ", "), advice, strings.Join(needed, ", "))
 }

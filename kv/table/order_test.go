@@ -40,7 +40,8 @@ func TestAVersionMustAgreeWithTheOrderOfMigrations(t *testing.T) {
 		{had: "ab", declares: "acb", needs: `declare Migrate("a", ...), Migrate("b", ...), Migrate("c", ...)`},
 		{had: "ab", declares: "b", needs: `declare RetireMigration("a"), Migrate("b", ...)`},
 		{had: "abc", declares: "ac", needs: `declare Migrate("a", ...), RetireMigration("b"), Migrate("c", ...)`},
-		{had: "ab", declares: "ac", needs: `RetireMigration("b"), Migrate("c", ...); if you have renamed a migration`},
+		{had: "ab", declares: "ac", needs: `otherwise declare Migrate("a", ...), RetireMigration("b"), Migrate("c"`},
+		{had: "a", declares: "b", needs: "that order; if you have renamed one, restore its name"},
 		{had: "a", declares: "aBc", needs: "has not had the migration b; declare it with its function"},
 	} {
 		t.Run(c.had+" then "+c.declares, func(t *testing.T) {
