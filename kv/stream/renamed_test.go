@@ -196,6 +196,31 @@ func TestDecodeFailsForAMovedField(t *testing.T) {
 	})
 }
 
+func TestAWorkerMayHaveAStructForAPayloadOfAnyType(t *testing.T) {
+	type (
+		mail struct {
+			To string
+			CC string `msgpack:",omitempty" json:",omitempty"`
+		}
+		envelope[T any] struct {
+			Trace   string `msgpack:",omitempty" json:",omitempty"`
+			Payload T
+		}
+		opened[T any] struct{ Payload T }
+	)
+	embedded(t, func(f fixture) {
+		for _, codec := range []table.Codec{nil, table.JSON{}} {
+			require.NoError(f, sendAs[opened[mail]](f, codec, envelope[any]{"t", mail{To: "a"}}))
+			require.NoError(f, sendAs[opened[[]mail]](f, codec, envelope[any]{"t", []mail{{To: "a"}}}))
+			require.NoError(f, sendAs[opened[mail]](f, codec, envelope[map[string]string]{"t", map[string]string{"To": "a"}}))
+			type bare struct{ To string }
+			moved := envelope[map[string]bare]{"t", map[string]bare{"k": {"a"}}}
+			require.ErrorContains(f, sendAs[opened[map[string]mail]](f, codec, moved), "removed=Trace")
+		}
+		require.NoError(f, sendAs[opened[mail]](f, table.JSON{}, envelope[json.RawMessage]{"t", []byte(`{"To":"a"}`)}))
+	})
+}
+
 func TestAJobWithARenamedFieldIsKept(t *testing.T) {
 	embedded(t, func(f fixture) {
 		old := stream.New[payout]("in")

@@ -32,15 +32,20 @@ func (c *Codec) OptionalNames() (names []string) {
 }
 
 // OptionalPaths returns the paths of the fields that a value may not show: the optional ones, and those of a struct
-// that can be nil or omitted. Each begins with a dot, so that it differs from the OptionalNames. The result is nil if T
-// has more fields than Kinds describes.
+// that can be nil or omitted. Each begins with a dot, so that it differs from the OptionalNames. If there are any, the
+// places that may hold any struct follow, each with openSuffix. The result is nil if T has more fields than Kinds
+// describes.
 func (c *Codec) OptionalPaths() (paths []string) {
 	_, places := c.outline()
 	if len(places) > maxKinds+1 {
 		return nil
 	}
 	hidden := map[string]bool{}
+	var open []string
 	for _, at := range places {
+		if at.plan.isOpen() {
+			open = append(open, "."+at.Stored+openSuffix)
+		}
 		if at.plan.form != formStruct || at.isRepetition() {
 			continue
 		}
@@ -54,7 +59,23 @@ func (c *Codec) OptionalPaths() (paths []string) {
 			}
 		}
 	}
-	return paths
+	if len(paths) == 0 {
+		return nil
+	}
+	return append(paths, open...)
+}
+
+const openSuffix = "?"
+
+// isOpen reports whether a reader may decode a value of p's type as a struct whose fields p doesn't know.
+func (p *plan) isOpen() bool {
+	switch p.form {
+	case formMap:
+		return p.elem.indirect().form != formStruct
+	case formCustom:
+		return p.typ.Kind() == reflect.Slice && p.typ.Elem().Kind() == reflect.Uint8 // such as json.RawMessage
+	}
+	return p.form == formInterface
 }
 
 // isRepetition reports whether a place is within another of its type.
@@ -199,7 +220,7 @@ func (d *valueDiffer) compareMissing(p *plan, f *field, at string, dropped []*no
 	isOwnName := func(name string) bool { return p.lookup(name) == f }
 	isListed := func(n *node) bool { return slices.Contains(d.optional, n.name) }
 	switch {
-	case f.isOptional() && d.hasPaths:
+	case f.isOptional() && d.hasPaths && !d.isOpen(at):
 		d.compareListed(p, f, at)
 	case f.isOptional() && !slices.ContainsFunc(dropped, isListed):
 		// The names may not cover this struct, as inside an interface.
@@ -207,6 +228,14 @@ func (d *valueDiffer) compareMissing(p *plan, f *field, at string, dropped []*no
 	default:
 		d.add(Field{joinPath(at, "."+f.name), p, at, f.goName}, f.plan)
 	}
+}
+
+// isOpen reports whether the writer's paths say nothing about a struct, because its type has none there.
+func (d *valueDiffer) isOpen(at string) bool {
+	return slices.ContainsFunc(d.optional, func(path string) bool {
+		place, ok := strings.CutSuffix(path, openSuffix)
+		return ok && (place == "."+at || isIn("."+at, place))
+	})
 }
 
 // compareHidden compares a struct that is nil or omitted with the writer's paths.
