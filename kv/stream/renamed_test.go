@@ -1,8 +1,11 @@
 package stream_test
 
 import (
+	"bytes"
 	"context"
+	"encoding/gob"
 	"encoding/json"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -218,6 +221,61 @@ func TestAWorkerMayHaveAStructForAPayloadOfAnyType(t *testing.T) {
 			require.ErrorContains(f, sendAs[opened[map[string]mail]](f, codec, moved), "removed=Trace")
 		}
 		require.NoError(f, sendAs[opened[mail]](f, table.JSON{}, envelope[json.RawMessage]{"t", []byte(`{"To":"a"}`)}))
+	})
+}
+
+// These store a T with their own methods. inText writes no names.
+type (
+	inGob[T any]  struct{ Value T }
+	inJSON[T any] struct{ Value T }
+	inText[T any] struct{ Value T }
+)
+
+func (v inGob[T]) MarshalBinary() ([]byte, error) {
+	var data bytes.Buffer
+	err := gob.NewEncoder(&data).Encode(struct{ Value T }(v))
+	return data.Bytes(), err
+}
+
+func (v *inGob[T]) UnmarshalBinary(data []byte) error {
+	return gob.NewDecoder(bytes.NewReader(data)).Decode((*struct{ Value T })(v))
+}
+
+func (v inJSON[T]) MarshalText() ([]byte, error) { return json.Marshal(struct{ Value T }(v)) }
+
+func (v *inJSON[T]) UnmarshalText(data []byte) error {
+	return json.Unmarshal(data, (*struct{ Value T })(v))
+}
+
+func (v inText[T]) MarshalText() ([]byte, error) { return fmt.Append(nil, v.Value), nil }
+
+func (v *inText[T]) UnmarshalText(data []byte) error {
+	var p payout
+	_, err := fmt.Sscanf(string(data), "{%d %d}", &p.ID, &p.Amount)
+	switch value := any(&v.Value).(type) {
+	case *payout:
+		*value = p
+	case *renamedPayout:
+		*value = renamedPayout{p.ID, p.Amount}
+	}
+	return err
+}
+
+func TestDecodeFailsForARenameInsideMarshalingMethods(t *testing.T) {
+	type in[T any] struct{ Parts []T }
+	const problem = `Value.Amount" and have the new field`
+	embedded(t, func(f fixture) {
+		old := inGob[payout]{payout{1, 500}}
+		require.ErrorContains(f, sendAs[inGob[renamedPayout]](f, nil, old), problem)
+		require.ErrorContains(f, sendAs[in[inGob[renamedPayout]]](f, nil, in[inGob[payout]]{[]inGob[payout]{old}}), problem)
+		require.NoError(f, sendAs[inGob[replacedPayout]](f, nil, old))
+		require.NoError(f, sendAs[inGob[struct{ ID int }]](f, nil, old), "only dropped")
+		require.NoError(f, sendAs[inGob[struct{ ID, Amount, Cents int }]](f, nil, old), "only added")
+		for _, codec := range []table.Codec{nil, table.JSON{}} {
+			require.ErrorContains(f, sendAs[inJSON[renamedPayout]](f, codec, inJSON[payout](old)), problem)
+			require.NoError(f, sendAs[inJSON[taggedPayout]](f, codec, inJSON[payout](old)))
+			require.NoError(f, sendAs[inText[renamedPayout]](f, codec, inText[payout](old)))
+		}
 	})
 }
 

@@ -55,7 +55,8 @@ func NewWith[T any](name string, codec table.Codec) *Typed[T] {
 // Release 0.12 reads only the names.
 func optionalHeader(codec *rowcodec.Codec) string {
 	names := codec.OptionalNames()
-	for _, list := range [][]string{slices.Concat(names, codec.OptionalPaths()), names} {
+	withPaths := slices.Concat(names, codec.OptionalPaths())
+	for _, list := range [][]string{slices.Concat(withPaths, codec.EnclosedPaths()), withPaths, names} {
 		if value := strings.Join(list, ","); len(value) <= maxOptionalBytes {
 			return value
 		}
@@ -64,8 +65,8 @@ func optionalHeader(codec *rowcodec.Codec) string {
 }
 
 // Append appends a value when tx commits. A value that could not be decoded again makes tx fail.
-// If T has fields with omitempty or omitzero, or pointers to structs, the header "@ledgerkv/optional" lists those
-// fields for [Typed.Decode].
+// If T has fields with omitempty or omitzero, pointers to structs, or fields that MarshalBinary or MarshalText stores
+// by name, the header "@ledgerkv/optional" lists those fields for [Typed.Decode].
 func (s *Typed[T]) Append(tx *txn.Tx, value T, opts ...AppendOption) {
 	tx.AppendMessage(s.name, s.withOptional(s.message(tx, value, opts)))
 }
@@ -107,14 +108,23 @@ func (s *Typed[T]) withHeader(msg Message, name, value string) Message {
 	return larger
 }
 
-// optionalNames returns the names that withOptional has added to a message.
-func optionalNames(msg Message) (names []string) {
+// checkRenamed fails if a field of a message may have been renamed or moved. unknown is the result of decoding it.
+func (s *Typed[T]) checkRenamed(msg Message, unknown bool) error {
+	var header string
 	for _, h := range msg.Headers {
 		if h.Name == consumerkeys.OptionalHeader {
-			names = strings.Split(h.Value, ",")
+			header = h.Value
 		}
 	}
-	return names
+	if header != "" && header != s.optional() {
+		if err := s.builtin.CheckEnclosed(strings.Split(header, ",")); err != nil {
+			return err
+		}
+	}
+	if !unknown {
+		return nil
+	}
+	return s.builtin.CheckRenamed(msg.Body, strings.Split(header, ","))
 }
 
 func (s *Typed[T]) encode(value T) ([]byte, error) {
@@ -142,15 +152,15 @@ func (s *Typed[T]) encode(value T) ([]byte, error) {
 //
 //	_ struct{} `table:"removed=Owner"`
 //
-// The check doesn't apply to a custom Codec. It notices a new name with omitempty or omitzero only if the message has
-// the header that Append describes.
+// The check doesn't apply to a custom Codec. It notices a new name with omitempty or omitzero, or in the result of
+// MarshalBinary or MarshalText, only if the message has the header that Append describes.
 func (s *Typed[T]) Decode(msg Message) (value T, err error) {
 	switch {
 	case s.builtin != nil:
 		var unknown bool
 		unknown, err = s.builtin.Unmarshal(msg.Body, &value)
-		if err == nil && unknown {
-			err = s.builtin.CheckRenamed(msg.Body, optionalNames(msg))
+		if err == nil {
+			err = s.checkRenamed(msg, unknown)
 		}
 	case s.custom != nil:
 		err = s.custom.Unmarshal(msg.Body, &value)

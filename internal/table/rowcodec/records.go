@@ -32,6 +32,8 @@ type survey struct {
 	sealed []*place
 	// removed has the paths that T declares as removed.
 	removed []string
+	// enclosed is the result of EnclosedPaths.
+	enclosed []string
 }
 
 // Records returns the records of T, which the caller must not change. Like Class, it counts as a use of the codec.
@@ -71,7 +73,9 @@ func (c *Codec) newSurvey() *survey {
 			private.addPrivate(at.plan, at.Stored)
 		}
 		if !isInner && at.plan.isSealed() {
+			before := len(written.paths)
 			written.addWritten(at.plan, at.Stored)
+			s.enclosed = append(s.enclosed, at.plan.enclosed(written.paths[before:])...)
 		}
 		for _, f := range at.plan.fields {
 			if f.plan.form == formPointer && strings.Contains(at.Stored, "[]") {
@@ -149,8 +153,8 @@ func (s *survey) lackingTypes(recorded Recorded) (types map[reflect.Type]string)
 }
 
 // CheckWritten fails if the methods of a type in T both write a name that is not recorded, and no longer write one that
-// is. No tag of the format shows such a rename. wasRemoved reports whether a version has declared a path as removed.
-func (c *Codec) CheckWritten(recorded Recorded, wasRemoved func(path string) bool) error {
+// is. No tag of the format shows such a rename. mayBeOld reports whether a path that is not recorded may yet not be new.
+func (c *Codec) CheckWritten(recorded Recorded, mayBeOld func(path string) bool) error {
 	if len(recorded[writtenRecord]) == 0 {
 		return nil
 	}
@@ -158,7 +162,7 @@ func (c *Codec) CheckWritten(recorded Recorded, wasRemoved func(path string) boo
 	for _, dropped := range s.lacked(recorded, writtenRecord) {
 		at := s.outermost(dropped)
 		for _, added := range s.records[writtenRecord] {
-			isNew := !slices.Contains(recorded[writtenRecord], added) && !wasRemoved(added)
+			isNew := !slices.Contains(recorded[writtenRecord], added) && !mayBeOld(added)
 			if !isNew || at == nil || !isIn(added, at.Stored) {
 				continue
 			}
@@ -171,7 +175,7 @@ func (c *Codec) CheckWritten(recorded Recorded, wasRemoved func(path string) boo
 }
 
 func removalOf(path string) string {
-	return fmt.Sprintf("add the field _ struct{} `table:%q` to the row's struct", removedOption+path)
+	return fmt.Sprintf("add the field _ struct{} `table:%q` to the outermost struct", removedOption+path)
 }
 
 // pathList collects up to maxKinds paths.
