@@ -74,7 +74,8 @@ type comparisonTurns struct {
 
 // premise has what the result of a comparison depends on.
 type premise struct {
-	function, codec, build txscope.Instance
+	function, build txscope.Instance
+	codec           any
 	// catalog is the catalog's revision, which changes if the index is rebuilt or the table is created again.
 	catalog model.Revision
 }
@@ -117,8 +118,8 @@ func (t *core) comparisonOf(from source, x *index, r indexRecord) (*comparison, 
 		return &latestComparison{known: &comparison{shared: &comparisonTurns{awaiting: make(chan struct{}, 1)}}}
 	}
 	latest := share(ctx, db, t, create, x.name, r.Generation, mayBeStale(from))
-	codec, build := txscope.InstanceOf(t.options.Codec), txscope.InstanceOf(t.buildID)
-	c = latest.join(premise{x.instance, codec, build, stored.ModRevision})
+	build, codec := txscope.InstanceOf(t.buildID), txscope.Comparable(t.options.Codec)
+	c = latest.join(premise{x.instance, build, codec, stored.ModRevision})
 	state.mu.Lock()
 	defer state.mu.Unlock()
 	if state.comparisons[key] == nil {

@@ -120,6 +120,32 @@ func TestClosuresOfRequestsCompareALargeTableOnce(t *testing.T) {
 	})
 }
 
+// versionedJSON is a codec with a field, so each conversion to an interface makes a copy.
+type versionedJSON struct {
+	table.JSON
+	version string
+}
+
+func TestTablesWithEqualCodecsShareTheirComparison(t *testing.T) {
+	onStore(t, func(t *testing.T, ctx context.Context, store *kv.Store) {
+		declare := func(version string) *table.Table[int, user] {
+			return table.NewWith[int, user]("people", table.Options{Codec: versionedJSON{version: version}})
+		}
+		callsWith := func(version string) int64 {
+			emailCalls.Store(0)
+			_, err := table.Index(declare(version), "email", countedEmail).Where("nobody").Count(ctx, store)
+			require.NoError(t, err)
+			return emailCalls.Load()
+		}
+		_, err := declare("a").On(store).Load(ctx, persons(100), table.BulkOptions{})
+		require.NoError(t, err)
+		callsWith("a")
+		callsWith("a") // The build may have changed the catalog after a comparison.
+		require.Zero(t, callsWith("a"))
+		require.EqualValues(t, 100, callsWith("b"))
+	})
+}
+
 func TestClosuresWithOneNameShareNoComparison(t *testing.T) {
 	onStore(t, func(t *testing.T, ctx context.Context, store *kv.Store) {
 		loadWithCapital(t, store, table.Options{}, 100, 50)

@@ -26,6 +26,14 @@ func InstanceOf(v any) Instance {
 	return Instance{reflect.TypeOf(v), (*[2]unsafe.Pointer)(unsafe.Pointer(&v))[1]}
 }
 
+// Comparable returns v if == can compare it, and otherwise its instance.
+func Comparable(v any) any {
+	if reflect.ValueOf(v).Comparable() {
+		return v
+	}
+	return InstanceOf(v)
+}
+
 // maxMemoEntries limits a Memo.
 const maxMemoEntries = 1 << 14
 
