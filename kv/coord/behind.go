@@ -1,6 +1,10 @@
 package coord
 
-import "context"
+import (
+	"context"
+
+	"github.com/ledgerkv/ledgerkv/internal/api/guard"
+)
 
 // embeddedStore is a Store that is bound to one replica, as *kv.Store is.
 type embeddedStore interface {
@@ -10,7 +14,7 @@ type embeddedStore interface {
 // whileKeepingUp calls do, and on an embedded store ends it with an error when the replica falls
 // behind. A remote store needs no such check, because it continues at another node.
 func whileKeepingUp(ctx context.Context, store Store, do func(context.Context) error) error {
-	switch store := store.(type) {
+	switch store := guard.Unwrap(store).(type) {
 	case *Session:
 		return whileKeepingUp(ctx, store.Store, do)
 	case embeddedStore:

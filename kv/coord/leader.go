@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/guard"
 	"github.com/ledgerkv/ledgerkv/internal/api/keylog"
 	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/api/lockqueue"
@@ -75,10 +76,11 @@ func WhileLeaderWith(
 	ctx context.Context, store Store, name string, opts LeaderOptions, lead func(ctx context.Context, token Token),
 ) error {
 	c := &candidate{
-		store: underlyingStore(store), name: name, lead: lead, value: bytes.Clone(opts.Value),
+		name: name, lead: lead, value: bytes.Clone(opts.Value),
 		ttl: cmp.Or(opts.TTL, defaultLeaderTTL),
 		log: cmp.Or(opts.Logger, slog.Default()).With("election", redact.Brief(name)),
 	}
+	c.store = guard.New(underlyingStore(store), c.log)
 	err := c.validate()
 	if embedded, ok := store.(closingStore); ok && err == nil {
 		err = embedded.WhileOpen(ctx, c.run)

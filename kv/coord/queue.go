@@ -10,6 +10,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/api/lockqueue"
 	"github.com/ledgerkv/ledgerkv/internal/api/once"
 	"github.com/ledgerkv/ledgerkv/internal/api/session"
+	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -90,7 +91,7 @@ func (q queue) join(ctx context.Context, value []byte) (place, error) {
 	if errors.Is(err, errUncertain) {
 		go func() {
 			defer s.writes.End(w)
-			retryUntilSettled(s.alive, func() error { // after this, no earlier attempt can create the place
+			s.retryUntilSettled(func() error { // after this, no earlier attempt can create the place
 				_, err := do(session.With(s.alive, w))
 				return err
 			})
@@ -117,7 +118,7 @@ func (q queue) join(ctx context.Context, value []byte) (place, error) {
 // leave deletes a place. A delayed attempt does nothing if the key has been reused for another place.
 func (q queue) leave(ctx context.Context, p place) error {
 	txn := model.If(p.held()).Then(model.Delete(p.key))
-	return once.RetryUncertain(ctx, func() error {
+	err := once.RetryUncertain(ctx, func() error {
 		r, err := q.session.commit(ctx, txn)
 		if err == nil {
 			q.session.noteLeft(p.created)
@@ -127,6 +128,10 @@ func (q queue) leave(ctx context.Context, p place) error {
 		}
 		return err
 	})
+	if errors.Is(err, fault.ErrWrapperPanicked) {
+		q.abandon(p) // A deferred call ignores the error.
+	}
+	return err
 }
 
 // leaveLater completes a leave that has failed. A deferred call ignores that error, and the place would block all other
@@ -134,8 +139,7 @@ func (q queue) leave(ctx context.Context, p place) error {
 func (q queue) leaveLater(p place) <-chan bool {
 	left := make(chan bool, 1)
 	go func() {
-		alive := q.session.alive
-		left <- retryUntilSettled(alive, func() error { return q.leave(alive, p) })
+		left <- q.session.retryUntilSettled(func() error { return q.leave(q.session.alive, p) })
 	}()
 	return left
 }
@@ -150,7 +154,7 @@ func (q queue) abandon(p place) {
 	left := make(chan struct{})
 	go func() {
 		defer close(left)
-		retryUntilSettled(q.session.alive, func() error {
+		q.session.retryUntilSettled(func() error {
 			_, err := q.session.commit(q.session.alive, model.Do(model.Delete(p.key)))
 			return err
 		})

@@ -34,11 +34,15 @@ type Store interface {
 // Store.
 var errUncertain = fault.New(fault.Uncertain, "coord: the outcome of the write is unknown")
 
-// retryUntilSettled retries an idempotent operation until the store has executed or refused it, or ctx ends.
-func retryUntilSettled(ctx context.Context, do func() error) (executed bool) {
+// retryUntilSettled retries an idempotent operation until the store has executed or refused it, or the session ends.
+func (s *Session) retryUntilSettled(do func() error) (executed bool) {
 	var refused *model.InvalidError
 	for attempt := 0; ; attempt++ {
-		if err := do(); err == nil || errors.As(err, &refused) || once.Pause(ctx, attempt) != nil {
+		err := do()
+		if errors.Is(err, fault.ErrWrapperPanicked) {
+			s.lose(err) // Otherwise the place would block all other waiters for as long as the lease is renewed.
+		}
+		if err == nil || errors.As(err, &refused) || once.Pause(s.alive, attempt) != nil {
 			return err == nil
 		}
 	}

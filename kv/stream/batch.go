@@ -291,6 +291,8 @@ func (db observedDB) observe(err error) error {
 	_, invalid := errors.AsType[*model.InvalidError](err)
 	switch {
 	case err == nil, errors.Is(err, model.ErrNotFound), errors.Is(err, model.ErrLeaseNotFound):
+	case errors.Is(err, fault.ErrWrapperPanicked) && !errors.Is(err, once.ErrUncertain):
+		// The message may have caused it, so it counts like a panic of the handler.
 	case !invalid, errors.Is(err, model.ErrQuota), errors.Is(err, model.ErrUnsupported),
 		errors.Is(err, model.ErrSessionEnded), errors.Is(err, once.ErrUncertain):
 		db.failed.Store(true)

@@ -6,10 +6,12 @@ import (
 	"errors"
 	"log/slog"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/guard"
 	"github.com/ledgerkv/ledgerkv/internal/api/keylog"
 	"github.com/ledgerkv/ledgerkv/internal/api/once"
 	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
 	"github.com/ledgerkv/ledgerkv/internal/base/redact"
+	"github.com/ledgerkv/ledgerkv/kv/coord"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/txn"
 )
@@ -106,6 +108,8 @@ func consume(ctx context.Context, db model.DB, id consumerID, opts Options, hand
 		log.Error("the consumer did not start", "err", err) // A go statement discards the result.
 		return err
 	}
+	embedded, closes := db.(closingDB)
+	db = guarded(db, log)
 	c := &candidate{id: id, db: db, opts: opts, log: log, handle: handle}
 	run := func(ctx context.Context) error {
 		pause := &storePause{db: db, log: log, consumer: id, startAtEnd: opts.StartAtEnd}
@@ -115,7 +119,7 @@ func consume(ctx context.Context, db model.DB, id consumerID, opts Options, hand
 		id.warnOfSharedKeys(ctx, db, log)
 		return c.campaign(ctx)
 	}
-	if embedded, ok := db.(closingDB); ok {
+	if closes {
 		err = embedded.WhileOpen(ctx, run)
 	} else {
 		err = run(ctx)
@@ -124,6 +128,14 @@ func consume(ctx context.Context, db model.DB, id consumerID, opts Options, hand
 		log.Error("the consumer has stopped", keylog.Err(err))
 	}
 	return err
+}
+
+// guarded returns a DB that our goroutines can call, because a panic of the user's wrapper becomes an error.
+func guarded(db model.DB, log *slog.Logger) model.DB {
+	if _, ok := db.(*coord.Session); ok {
+		return db // It guards its own store.
+	}
+	return guard.New(db, log).(model.DB)
 }
 
 // closingDB is a DB that announces its shutdown, as *kv.Store does.

@@ -62,7 +62,7 @@ func (c *candidate) campaign(ctx context.Context) error {
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
-		if !errors.Is(err, coord.ErrLeadershipLost) {
+		if !errors.Is(err, coord.ErrLeadershipLost) || errors.Is(err, fault.ErrWrapperPanicked) {
 			return err
 		}
 		c.log.Warn("the instance is not active, and campaigns again", "err", err)

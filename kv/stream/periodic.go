@@ -86,6 +86,8 @@ func (s *Typed[T]) Periodic(
 		log.Error("the periodic job did not start", "err", err) // A go statement discards the result.
 		return err
 	}
+	embedded, closes := db.(closingDB)
+	db = guarded(db, log)
 	p := &periodic{db: db, prefix: consumerkeys.OfPeriodic(s.name, name), schedule: schedule, log: log}
 	p.enqueue = func(tx *txn.Tx, id string, tick time.Time) {
 		msg := s.withOptional(s.message(tx, value(tick), opts))
@@ -96,7 +98,7 @@ func (s *Typed[T]) Periodic(
 	}
 	p.tally = tally.New(ctx, db, model.JobReport{Stream: s.name, Consumer: name, Periodic: true})
 	defer p.tally.Close()
-	if embedded, ok := db.(closingDB); ok {
+	if closes {
 		err = embedded.WhileOpen(ctx, p.runWhileStoreLasts)
 	} else {
 		err = p.runWhileStoreLasts(ctx)
@@ -192,6 +194,9 @@ func (p *periodic) count(ctx context.Context, began time.Time, err error) {
 // which no other is due.
 func (p *periodic) advance(ctx context.Context) (last, now time.Time, err error) {
 	last, now, err = p.update(ctx, true)
+	if errors.Is(err, fault.ErrWrapperPanicked) { // It is permanent, but no refusal of the plan.
+		return last, now, err
+	}
 	full := errors.Is(err, model.ErrQuota)
 	permanent := errors.Is(err, fault.ErrPermanent) && !errors.Is(err, errBadJob) && !errors.Is(err, errBadTick)
 	if !full && !permanent && !errors.Is(err, model.ErrTooLarge) {

@@ -44,6 +44,8 @@ func Resolve[T any](ctx context.Context, w session.Write, do func(context.Contex
 		switch {
 		case err == nil:
 			return result, nil
+		case errors.Is(err, ErrUncertain) && errors.Is(err, fault.ErrWrapperPanicked):
+			return result, err
 		case errors.Is(err, ErrUncertain):
 			uncertain = err
 		case uncertain == nil:
@@ -128,7 +130,7 @@ func RetryUncertain(ctx context.Context, do func() error) error {
 		if err != nil && !uncertain && earlier != nil {
 			return fmt.Errorf("%w; the next attempt failed: %w", earlier, fault.Reason(err))
 		}
-		if !uncertain || Pause(ctx, attempt) != nil {
+		if !uncertain || errors.Is(err, fault.ErrWrapperPanicked) || Pause(ctx, attempt) != nil {
 			return err
 		}
 		earlier = err

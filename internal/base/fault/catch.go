@@ -15,12 +15,14 @@ func Catch(err *error, f func() error) {
 	result := errExited
 	defer func() {
 		if value := recover(); value != nil {
-			result = fmt.Errorf("panic: %s\n%s", Text(value), debug.Stack())
+			result = panicError(value)
 		}
 		*err = result
 	}()
 	result = f()
 }
+
+func panicError(value any) error { return fmt.Errorf("panic: %s\n%s", Text(value), debug.Stack()) }
 
 // Call is Catch for a caller that has to continue after runtime.Goexit. It runs f on another goroutine, and waits.
 func Call(f func() error) (err error) {
