@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/clock"
+	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
@@ -51,6 +52,9 @@ func (x *Index) followLog() {
 		}
 		if errors.Is(err, ErrClosed) { // the log is closed, so waiting callers would block forever
 			x.cancel()
+			return
+		}
+		if x.parseErr != nil {
 			return
 		}
 		x.report(&x.followErr, err, "topic index: indexing is paused and will be retried")
@@ -108,6 +112,9 @@ func (x *Index) Turn() (more bool, err error) {
 
 // follow indexes some of the log.
 func (x *Index) follow() (more bool, err error) {
+	if x.parseErr != nil {
+		return false, x.parseErr
+	}
 	f := &x.follower
 	if !f.begun || x.isDamaged() {
 		return true, x.restart()
@@ -136,13 +143,30 @@ func (x *Index) follow() (more bool, err error) {
 	}
 	for records := f.records; len(records) > 0; {
 		n := min(len(records), batchEntries)
-		x.indexRecords(records[:n])
+		parsed, err := x.parse(records[:n])
+		if len(parsed) > 0 {
+			x.indexRecords(records[:len(parsed)], parsed)
+		}
+		if err != nil {
+			return false, x.stop(records[len(parsed)].ID, err)
+		}
 		records = records[n:]
 	}
 	if x.isFull(1) {
 		x.wakeStorer()
 	}
 	return true, nil
+}
+
+// stop ends the indexing before an entry on which Parse has panicked, and fails the calls that wait.
+func (x *Index) stop(entry raft.EntryID, panicked error) error {
+	x.parseErr = fmt.Errorf("topics: indexing has stopped at entry %v; fix Options.Parse: %w", entry, panicked)
+	x.mu.Lock()
+	x.followErr = x.parseErr
+	x.mu.Unlock()
+	x.opts.Logger.Error("topic index: indexing has stopped", "dir", x.opts.Dir, "err", x.parseErr)
+	close(x.stopped)
+	return x.parseErr
 }
 
 // isFull reports whether memory holds n times the amount at which a file is due.
@@ -154,8 +178,7 @@ func (x *Index) isFull(n int) bool {
 }
 
 // indexRecords adds the messages of records to the index, and wakes the callers that wait for them.
-func (x *Index) indexRecords(records []ledger.Record) {
-	parsed := x.parse(records)
+func (x *Index) indexRecords(records []ledger.Record, parsed []Message) {
 	var refused error
 	x.mu.Lock()
 	for i := range records {
@@ -180,22 +203,27 @@ func (x *Index) indexRecords(records []ledger.Record) {
 	}
 }
 
-// parse calls Options.Parse for each record. Topic is nil for a record that holds no message.
-func (x *Index) parse(records []ledger.Record) []Message {
+// parse calls Options.Parse for each record. Topic is nil for a record that holds no message. If Parse panics,
+// the result ends before that record.
+func (x *Index) parse(records []ledger.Record) (parsed []Message, err error) {
 	f := &x.follower
 	for len(f.parsed) < len(records) {
 		f.parsed = append(f.parsed, Message{})
 	}
-	for i := range records {
-		m := &f.parsed[i]
-		*m = Message{Keys: m.Keys[:0]}
-		if records[i].Kind != raft.KindData || !x.opts.Parse(records[i].Body, m) {
-			m.Topic = nil
-		} else if m.Topic == nil {
-			m.Topic = []byte{}
+	fault.Catch(&err, func() error {
+		for i := range records {
+			m := &f.parsed[i]
+			*m = Message{Keys: m.Keys[:0]}
+			if records[i].Kind != raft.KindData || !x.opts.Parse(records[i].Body, m) {
+				m.Topic = nil
+			} else if m.Topic == nil {
+				m.Topic = []byte{}
+			}
+			parsed = f.parsed[:i+1]
 		}
-	}
-	return f.parsed
+		return nil
+	})
+	return parsed, err
 }
 
 // add indexes a message. REQUIRES: the mutex.

@@ -121,6 +121,10 @@ type Index struct {
 	cachedBase atomic.Pointer[raft.Base]
 
 	follower follower
+	// stopped is closed after parseErr was set to a panic of Parse. Indexing can't go on: skipping the entry would
+	// lose a message, and Parse depends only on the body, so it would panic again.
+	stopped  chan struct{}
+	parseErr error
 
 	lock     io.Closer
 	flushLog func()
@@ -142,7 +146,7 @@ func Open(o Options) (*Index, error) {
 	o = o.withDefaults()
 	x := &Index{
 		opts: o, log: o.Log, waiting: map[Queue]*waiting{}, due: make(chan struct{}, 1),
-		interrupt: func() {}, flushLog: func() {},
+		interrupt: func() {}, flushLog: func() {}, stopped: make(chan struct{}),
 	}
 	if !o.Manual {
 		x.opts.Logger, x.flushLog = logqueue.Wrap(o.Logger)

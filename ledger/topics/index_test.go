@@ -88,3 +88,24 @@ func TestWaits(t *testing.T) {
 	_, err = x.At(orders, 0)
 	require.ErrorIs(t, err, topics.ErrClosed)
 }
+
+func TestAPanicInParseStopsIndexingBeforeItsEntry(t *testing.T) {
+	t.Parallel()
+	r := createReplica(t, ledgerOptions(disk.New(1)))
+	r.produce(t, orders, 0, 10)
+	o := indexOptions(r)
+	o.Manual = false
+	o.Parse = func(body []byte, m *topics.Message) bool {
+		ok := parse(body, m)
+		if m.Offset == 5 {
+			panic("broken")
+		}
+		return ok
+	}
+	x := openIndex(t, o)
+	defer x.Close()
+	require.ErrorContains(t, x.WaitMessage(t.Context(), orders, 5), "panic: broken")
+	require.ErrorContains(t, x.WaitIndexed(t.Context(), r.Applied()), "panic: broken")
+	require.ErrorContains(t, x.Status().Err, "panic: broken")
+	require.NoError(t, x.WaitMessage(t.Context(), orders, 4))
+}

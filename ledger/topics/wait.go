@@ -2,6 +2,7 @@ package topics
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/ledgerkv/ledgerkv/raft"
@@ -68,7 +69,7 @@ func (x *Index) WaitIndexed(ctx context.Context, i raft.Index) error {
 		progress := x.progress
 		x.mu.Unlock()
 		if err := x.wait(ctx, progress); err != nil {
-			if s := x.Status(); s.Err != nil && err != ErrClosed {
+			if s := x.Status(); s.Err != nil && err != ErrClosed && !errors.Is(s.Err, err) {
 				return fmt.Errorf("topics: waiting for entry %d, the index is at %d: %w: %w", i, s.Indexed, err, s.Err)
 			}
 			return err
@@ -83,6 +84,13 @@ func (x *Index) wait(ctx context.Context, event <-chan struct{}) error {
 		return nil
 	case <-ctx.Done():
 		return ctx.Err()
+	case <-x.stopped:
+		select {
+		case <-event: // It may have been the last one before.
+			return nil
+		default:
+			return x.parseErr
+		}
 	case <-x.ctx.Done():
 		return ErrClosed
 	}
