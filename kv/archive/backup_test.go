@@ -2,7 +2,9 @@ package archive
 
 import (
 	"bytes"
+	"context"
 	"errors"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -290,5 +292,53 @@ func TestANewKeyAloneRestoresLaterBackups(t *testing.T) {
 				require.NoError(t, r.readAll(t.Context()))
 			}
 		}
+	})
+}
+
+func TestAPanicInEncryptFailsTheBackup(t *testing.T) {
+	withFixture(t, func(t *testing.T, f *fixture) {
+		f.opts = Options{Encrypt: func([]byte) ([]byte, error) { panic("no key") }}
+		_, err := f.Backup(t.Context(), f, BackupOptions{})
+		require.ErrorContains(t, err, "panic: no key")
+		require.Zero(t, f.open)
+	})
+}
+
+// brokenData is a storage that panics after each call for a data file.
+type brokenData struct{ Storage }
+
+func panicIfData(name string) {
+	if strings.HasPrefix(name, dataDir+"/") && !strings.HasSuffix(name, ".index") {
+		panic("broken")
+	}
+}
+
+func (s brokenData) Put(ctx context.Context, name string, data []byte) error {
+	defer panicIfData(name)
+	return s.Storage.Put(ctx, name, data)
+}
+
+func (s brokenData) Get(ctx context.Context, name string) ([]byte, error) {
+	defer panicIfData(name)
+	return s.Storage.Get(ctx, name)
+}
+
+func (s brokenData) Delete(ctx context.Context, name string) error {
+	defer panicIfData(name)
+	return s.Storage.Delete(ctx, name)
+}
+
+func TestAPanicInTheStorageIsTheErrorOfTheCall(t *testing.T) {
+	withFixture(t, func(t *testing.T, f *fixture) {
+		f.history(3)
+		f.storage = brokenData{f.disk}
+		_, err := f.Verify(t.Context())
+		require.ErrorContains(t, err, "panic: broken")
+		_, err = f.Prune(t.Context(), 0)
+		require.ErrorContains(t, err, "panic: broken")
+		_, err = f.Backup(t.Context(), f, BackupOptions{Full: true})
+		require.ErrorContains(t, err, "panic: broken")
+		f.storage = f.disk
+		f.requireLatest(26)
 	})
 }

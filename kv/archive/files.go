@@ -35,7 +35,11 @@ func isDamage(err error) bool {
 }
 
 func (a *Archive) get(ctx context.Context, name string) ([]byte, error) {
-	data, err := a.storage.Get(ctx, name)
+	var data []byte
+	err := fault.Call(func() (err error) { // Like puts, gets also run on goroutines of the archive.
+		data, err = a.storage.Get(ctx, name)
+		return err
+	})
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, &DamageError{name, missing{}}
 	} else if err != nil {
@@ -48,10 +52,14 @@ func (a *Archive) put(ctx context.Context, name string, data []byte) error {
 	if len(data) > MaxFileBytes {
 		return fmt.Errorf("archive: %s would have %d bytes, and the limit is %d", name, len(data), MaxFileBytes)
 	}
-	if err := a.storage.Put(ctx, name, data); err != nil {
+	if err := fault.Call(func() error { return a.storage.Put(ctx, name, data) }); err != nil {
 		return fmt.Errorf("archive: writing %s: %w", name, err)
 	}
 	return nil
+}
+
+func (a *Archive) remove(ctx context.Context, name string) error {
+	return fault.Call(func() error { return a.storage.Delete(ctx, name) })
 }
 
 func checksum(data []byte) string {

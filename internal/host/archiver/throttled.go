@@ -5,6 +5,7 @@ import (
 	"errors"
 	"strings"
 
+	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/internal/base/throttle"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
 )
@@ -45,14 +46,21 @@ func laneOf(name string) throttle.Lane {
 	return throttle.Prompt
 }
 
+// do makes a request. A panic of the user's storage is like any other failure, after which a put may have happened.
+func (s *throttledStorage) do(ctx context.Context, lane throttle.Lane, request func(context.Context) error) error {
+	return s.gate.Do(ctx, lane, func(ctx context.Context) error {
+		return fault.Call(func() error { return request(ctx) })
+	})
+}
+
 func (s *throttledStorage) Put(ctx context.Context, name string, data []byte) error {
-	return s.gate.Do(ctx, laneOf(name), func(ctx context.Context) error {
+	return s.do(ctx, laneOf(name), func(ctx context.Context) error {
 		return s.storage.Put(ctx, name, data)
 	})
 }
 
 func (s *throttledStorage) Get(ctx context.Context, name string) (data []byte, err error) {
-	err = s.gate.Do(ctx, laneOf(name), func(ctx context.Context) (err error) {
+	err = s.do(ctx, laneOf(name), func(ctx context.Context) (err error) {
 		data, err = s.storage.Get(ctx, name)
 		return err
 	})
@@ -61,22 +69,24 @@ func (s *throttledStorage) Get(ctx context.Context, name string) (data []byte, e
 
 func (s *throttledStorage) Delete(ctx context.Context, name string) error {
 	if !isData(name) { // Nothing depends on such a delete, so no backup should wait while it is repeated.
-		return s.storage.Delete(ctx, name)
+		return fault.Call(func() error { return s.storage.Delete(ctx, name) })
 	}
-	return s.gate.Do(ctx, throttle.Delete, func(ctx context.Context) error {
+	return s.do(ctx, throttle.Delete, func(ctx context.Context) error {
 		return s.storage.Delete(ctx, name)
 	})
 }
 
 // List takes no place in a lane, because it could keep that for minutes.
 func (s *throttledStorage) List(ctx context.Context, dir string) (names []string, err error) {
-	if dir == "." { // A storage may always fail this one.
-		return s.storage.List(ctx, dir)
-	}
-	err = s.gate.Do(ctx, throttle.Prompt, func(ctx context.Context) (err error) {
+	list := func(ctx context.Context) (err error) {
 		names, err = s.storage.List(ctx, dir)
 		return err
-	})
+	}
+	if dir == "." { // A storage may always fail this one.
+		err = fault.Call(func() error { return list(ctx) })
+	} else {
+		err = s.do(ctx, throttle.Prompt, list)
+	}
 	return names, err
 }
 
@@ -85,7 +95,7 @@ func (s *throttledStorage) Sizes(ctx context.Context, dir string) (sizes map[str
 	if !ok {
 		return nil, errors.ErrUnsupported
 	}
-	err = s.gate.Do(ctx, throttle.Prompt, func(ctx context.Context) (err error) {
+	err = s.do(ctx, throttle.Prompt, func(ctx context.Context) (err error) {
 		sizes, err = sizer.Sizes(ctx, dir)
 		return err
 	})
