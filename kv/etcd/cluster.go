@@ -7,8 +7,11 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/budget"
+	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/internal/base/listen"
 	"github.com/ledgerkv/ledgerkv/internal/serve/service"
 	"github.com/ledgerkv/ledgerkv/kv"
@@ -18,6 +21,7 @@ import (
 type cluster struct {
 	pb.UnimplementedClusterServer
 	*Server
+	membersCallback fault.Callback
 }
 
 // MemberList lists the members. Clients use their addresses to update their endpoints.
@@ -33,7 +37,11 @@ func (c *cluster) MemberList(ctx context.Context, r *pb.MemberListRequest) (*pb.
 	response := &pb.MemberListResponse{Header: &pb.ResponseHeader{
 		ClusterId: c.clusterID(), MemberId: idOf(c.opts.Node), RaftTerm: uint64(c.group.Role().Term),
 	}}
-	for _, m := range c.members(ctx) {
+	var members []Member
+	if c.membersCallback.Run(func() { members = c.members(ctx) }) != nil {
+		return nil, status.Error(codes.Internal, "etcdserver: Options.Members has panicked; see the node's log")
+	}
+	for _, m := range members {
 		out := &pb.Member{ID: idOf(m.Name), Name: m.Name, IsLearner: m.Learner}
 		if m.Peer != "" {
 			out.PeerURLs = []string{c.scheme() + m.Peer}

@@ -3,6 +3,7 @@ package etcd
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -75,4 +76,17 @@ func TestMembersAreNotListedWithAWildcard(t *testing.T) {
 	members := s.members(t.Context())
 	require.Equal(t, "a:2379", members[0].Address)
 	require.Equal(t, "b:2379", members[1].Address)
+}
+
+func TestAPanicInMembersFailsTheList(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		opts := Options{Store: kvtest.New(t, 1).Store(0), Members: func(context.Context) []Member { panic("broken") }}
+		s, err := New(opts)
+		require.NoError(t, err)
+		defer s.Close()
+		members := &cluster{Server: s}
+		members.membersCallback.Log = slog.New(slog.DiscardHandler)
+		_, err = members.MemberList(t.Context(), &pb.MemberListRequest{})
+		require.ErrorContains(t, err, "Options.Members has panicked")
+	})
 }

@@ -19,6 +19,7 @@ import (
 	"google.golang.org/grpc/health/grpc_health_v1"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/budget"
+	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
 	"github.com/ledgerkv/ledgerkv/internal/base/listen"
 	"github.com/ledgerkv/ledgerkv/internal/serve/monitor"
@@ -142,7 +143,8 @@ func New(opts Options) (*Server, error) {
 	pb.RegisterKVServer(s.methods, &keys{Server: s})
 	pb.RegisterWatchServer(s.methods, &watches{Server: s})
 	pb.RegisterLeaseServer(s.methods, &leases{Server: s})
-	pb.RegisterClusterServer(s.methods, &cluster{Server: s})
+	pb.RegisterClusterServer(s.methods,
+		&cluster{Server: s, membersCallback: fault.Callback{Name: "Options.Members", Log: opts.Logger}})
 	pb.RegisterMaintenanceServer(s.methods, &maintenance{Server: s})
 	pb.RegisterAuthServer(s.methods, &auth{Server: s})
 	s.registerQueues()

@@ -12,6 +12,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/api/leaseargs"
 	"github.com/ledgerkv/ledgerkv/internal/base/clock"
+	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/internal/base/outcome"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -115,7 +116,7 @@ func (k *LeaseKeeper) GrantAll(ctx context.Context, ttls map[model.LeaseID]time.
 			break
 		}
 		running.Go(func() {
-			if err := k.Grant(ctx, id, ttl); err != nil {
+			if err := fault.Call(func() error { return k.Grant(ctx, id, ttl) }); err != nil {
 				fail(err)
 			}
 			<-slots

@@ -173,7 +173,8 @@ func (f *follower) finish(ctx context.Context, initial accounts) accounts {
 	// The leases are renewed meanwhile.
 	renewing, stop := context.WithCancel(ctx)
 	var keeper sync.WaitGroup
-	keeper.Go(func() { _ = f.leases.Run(renewing) }) // The last renewal reports a lost lease.
+	// The last renewal reports a lost lease.
+	keeper.Go(func() { _ = fault.Call(func() error { return f.leases.Run(renewing) }) })
 	defer keeper.Wait()
 	defer stop()
 	newest, err := f.from.accounts(ctx)

@@ -107,7 +107,7 @@ func runUntilFirstReturns(ctx context.Context, tasks ...func(context.Context) er
 	defer cancel()
 	results := make(chan error, len(tasks))
 	for _, task := range tasks {
-		running.Go(func() { results <- task(ctx) })
+		running.Go(func() { results <- fault.Call(func() error { return task(ctx) }) })
 	}
 	return <-results
 }

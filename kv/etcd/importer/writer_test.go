@@ -99,3 +99,20 @@ func TestAnImportWarnsOfAValueThatExceedsTheEtcdPortsLimit(t *testing.T) {
 		require.Contains(t, r.warnings, "--etcd-max-request-bytes 1601025")
 	})
 }
+
+type brokenGrants struct{ Store }
+
+func (brokenGrants) GrantID(context.Context, model.LeaseID, time.Duration) error { panic("broken") }
+
+func TestAPanicOfTheProgramIsTheErrorOfTheImport(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		client := kvtest.New(t, 1).Client()
+		c := contentOf(t, 2, &mvccpb.KeyValue{Key: []byte("k"), CreateRevision: 2, ModRevision: 2, Version: 1})
+		err := copyContent(t, c, client, Options{Progress: func(float64) { panic("broken") }})
+		require.ErrorContains(t, err, "panic: broken")
+		err = withWriter(t.Context(), brokenGrants{client}, Options{}, func(ctx context.Context, w *writer) error {
+			return w.leases.GrantAll(ctx, map[model.LeaseID]time.Duration{7: time.Hour})
+		})
+		require.ErrorContains(t, err, "panic: broken")
+	})
+}
