@@ -33,3 +33,21 @@ func TestNoRenewalRunsBesideAPortsRequest(t *testing.T) {
 		require.Zero(t, renewals(context.WithValue(t.Context(), outcome.PortKey{}, true)))
 	})
 }
+
+type brokenRanges struct{ calls int }
+
+func (b *brokenRanges) Range(context.Context, model.RangeOptions) (model.RangeResult, error) {
+	b.calls++
+	panic("broken")
+}
+
+func TestRenewalsKeepTheirPaceIfAWrapperPanics(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var store brokenRanges
+		var hold Hold
+		hold.Start(t.Context(), &store, 1)
+		time.Sleep(renewInterval * 5 / 2)
+		hold.Stop()
+		require.Equal(t, 2, store.calls)
+	})
+}
