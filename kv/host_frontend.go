@@ -8,6 +8,7 @@ import (
 	"net"
 	"slices"
 
+	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/internal/base/listen"
 )
 
@@ -124,7 +125,7 @@ func (h *Host) startFrontends() error {
 }
 
 func (h *Host) serve(s FrontendServer, endpoint string) {
-	err := s.Serve(endpoint, h.listeners[endpoint])
+	err := fault.Call(func() error { return s.Serve(endpoint, h.listeners[endpoint]) })
 	if err == nil || h.closing.ctx.Err() != nil {
 		return
 	}
@@ -137,7 +138,7 @@ func (h *Host) serve(s FrontendServer, endpoint string) {
 
 func (h *Host) updateFrontends() error {
 	for _, s := range h.servers {
-		if err := s.Update(); err != nil {
+		if err := fault.Call(s.Update); err != nil {
 			return err
 		}
 	}

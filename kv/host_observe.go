@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
 	"github.com/ledgerkv/ledgerkv/internal/serve/observe"
 )
@@ -85,9 +86,22 @@ func (h *Host) newObserver() {
 	opts := observe.Options{Slow: max(0, cmp.Or(o.SlowRequest, defaultSlowRequest)), Audit: h.audit, Logger: h.log}
 	opts.FullKeys = o.FullKeys
 	if o.Tracer != nil {
-		opts.Trace = o.Tracer.begin
+		opts.Trace = o.Tracer.catching(&fault.Callback{Name: "ObserveOptions.Tracer", Log: h.log}).begin
 	}
 	h.observer = observe.New(opts)
+}
+
+// catching returns a Tracer that logs a panic. A request does not depend on its trace.
+func (t Tracer) catching(callback *fault.Callback) Tracer {
+	return func(ctx context.Context, op string, start time.Time) func(Trace) {
+		var end func(Trace)
+		_ = callback.Run(func() { end = t(ctx, op, start) })
+		if end == nil {
+			return nil
+		}
+		sampled := end // Capturing end would allocate for every request.
+		return func(trace Trace) { _ = callback.Run(func() { sampled(trace) }) }
+	}
 }
 
 func (t Tracer) begin(ctx context.Context, op string, start time.Time) func(*observe.Report) {

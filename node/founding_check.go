@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/clock"
+	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
@@ -59,7 +60,7 @@ func (c *bootstrapCheck) isNeeded() bool {
 
 func (c *bootstrapCheck) call(ctx context.Context) {
 	n := c.node
-	err := n.opts.MayBootstrap(ctx)
+	err := fault.Call(func() error { return n.opts.MayBootstrap(ctx) })
 	if ctx.Err() == nil {
 		c.last.Store(&checkResult{err, n.opts.Clock.Monotonic()})
 	}

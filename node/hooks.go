@@ -1,6 +1,9 @@
 package node
 
-import "github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
+import (
+	"github.com/ledgerkv/ledgerkv/internal/base/fault"
+	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
+)
 
 // SnapshotEvent says what happened to a snapshot. It is passed to the Image callback in [Hooks].
 type SnapshotEvent uint8
@@ -41,46 +44,73 @@ func (n *Node) reportDropped(peer NodeID, count int) {
 	}
 }
 
-// watchHooks wraps the hooks so that the watchdog reports one that does not return.
-func watchHooks(w *watchdog, h Hooks) Hooks {
-	h.RoleChanged = watchHook3(w, "RoleChanged", h.RoleChanged)
-	h.Failed = watchHook3(w, "Failed", h.Failed)
-	h.Damaged = watchHook3(w, "Damaged", h.Damaged)
-	h.Repaired = watchHook3(w, "Repaired", h.Repaired)
-	h.Flushed = watchHook3(w, "Flushed", h.Flushed)
+// watchHooks wraps the hooks so that the watchdog reports one that does not return, and a panic is logged.
+func watchHooks(n *Node, h Hooks) Hooks {
+	h.RoleChanged = watchHook3(n, "RoleChanged", h.RoleChanged)
+	h.Failed = watchHook3(n, "Failed", h.Failed)
+	h.Damaged = watchHook3(n, "Damaged", h.Damaged)
+	h.Repaired = watchHook3(n, "Repaired", h.Repaired)
+	h.Flushed = watchHook3(n, "Flushed", h.Flushed)
 	if f := h.Connected; f != nil {
-		t := hookTask(w, "Connected")
+		t := hookTask(n, "Connected")
 		h.Connected = func(peer NodeID) { t.Run(func() { f(peer) }) }
 	}
-	h.Disconnected = watchHook2(w, "Disconnected", h.Disconnected)
-	h.Refused = watchHook2(w, "Refused", h.Refused)
-	h.Dropped = watchHook2(w, "Dropped", h.Dropped)
-	h.Image = watchHook3(w, "Image", h.Image)
+	h.Disconnected = watchHook2(n, "Disconnected", h.Disconnected)
+	h.Refused = watchHook2(n, "Refused", h.Refused)
+	h.Dropped = watchHook2(n, "Dropped", h.Dropped)
+	h.Image = watchHook3(n, "Image", h.Image)
+	if f := h.Opening; f != nil {
+		t := &hook{callback: n.hookCallback("Opening")} // The watchdog does not know this one.
+		h.Opening = func(group GroupID, name string, o Opening) { t.Run(func() { f(group, name, o) }) }
+	}
 	return h
 }
 
-func watchHook2[A, B any](w *watchdog, name string, f func(A, B)) func(A, B) {
+func watchHook2[A, B any](n *Node, name string, f func(A, B)) func(A, B) {
 	if f == nil {
 		return nil
 	}
-	t := hookTask(w, name)
+	t := hookTask(n, name)
 	return func(a A, b B) { t.Run(func() { f(a, b) }) }
 }
 
-func watchHook3[A, B, C any](w *watchdog, name string, f func(A, B, C)) func(A, B, C) {
+func watchHook3[A, B, C any](n *Node, name string, f func(A, B, C)) func(A, B, C) {
 	if f == nil {
 		return nil
 	}
-	t := hookTask(w, name)
+	t := hookTask(n, name)
 	return func(a A, b B, c C) { t.Run(func() { f(a, b, c) }) }
 }
 
 // hookTask adds a watchdog task for a hook. With concurrent calls, the task stalls only if none of
 // them returns.
-func hookTask(w *watchdog, name string) *watchedTask {
-	t := &watchedTask{Name: "hook " + name, Timeout: promptStep}
-	w.Watch(t)
+func hookTask(n *Node, name string) *hook {
+	t := &hook{task: watchedTask{Name: "hook " + name, Timeout: promptStep}, callback: n.hookCallback(name)}
+	n.watchdog.Watch(&t.task)
 	return t
+}
+
+// hookCallback returns nil with Options.Manual, whose caller turns the loops and has to see the panic.
+func (n *Node) hookCallback(name string) *fault.Callback {
+	if n.opts.Manual {
+		return nil
+	}
+	return &fault.Callback{Name: "Hooks." + name, Log: n.opts.Logger}
+}
+
+// hook runs the calls of one of the Hooks.
+type hook struct {
+	task     watchedTask
+	callback *fault.Callback
+}
+
+// Run calls f. A hook only observes, so nothing fails if it panics.
+func (h *hook) Run(f func()) {
+	if h.callback == nil {
+		h.task.Run(f)
+		return
+	}
+	_ = h.callback.Run(func() { h.task.Run(f) })
 }
 
 // hooksOf returns the hooks for the events of a group. The catalog has none: no caller knows its group.

@@ -125,7 +125,7 @@ func open(opts Options, s *succession, foundsWithSeeds bool, lock io.Closer, flu
 	n.identity.loadTimeline(n.identity.nodeFile())
 	n.join.foundsWithSeeds = foundsWithSeeds
 	n.watchdog = watchdog{Log: opts.Logger, Excused: n.waitsForSpace}
-	n.opts.Hooks = watchHooks(&n.watchdog, opts.Hooks)
+	n.opts.Hooks = watchHooks(n, opts.Hooks)
 	n.groups.Store(&groupTable{owned: make([][]*replica, opts.Owners)})
 	n.clones = newCloneWatch()
 	if err := n.runs.load(n); err != nil {

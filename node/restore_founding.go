@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/clock"
+	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/identity"
 	"github.com/ledgerkv/ledgerkv/internal/offline/rebuild"
@@ -101,14 +102,15 @@ func (j *joiner) loadLatestBackup(ctx context.Context) (restores bool, err error
 		return true, j.restoreErr
 	}
 	j.restoreBegan = n.opts.Clock.Monotonic()
-	err = n.opts.Restore(ctx, func(backup RestoreOptions) (err error) {
+	load := func(backup RestoreOptions) (err error) {
 		j.report(false, "restoring the cluster from its backup")
 		loading := j.founding.offer
 		loading.Loaded = true
 		n.join.offer.Store(&loading) // The other seeds must not choose another node to load it, too.
 		j.loaded, err = j.loadBackup(ctx, &backup)
 		return err
-	})
+	}
+	fault.Catch(&err, func() error { return n.opts.Restore(ctx, load) })
 	switch {
 	case n.join.loading.Load():
 		return true, j.retryRestore(ctx, err)

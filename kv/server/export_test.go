@@ -44,3 +44,5 @@ func Translate(s *Server, err error) *rpc.Error { return s.translate(err) }
 
 // Overview returns what the cluster page shows.
 func (s *Server) Overview(ctx context.Context) *overview.Cluster { return s.overview.Look(ctx) }
+
+var TablesOf = (*Server).tables

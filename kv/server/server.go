@@ -84,6 +84,7 @@ func New(opts Options) (*Server, error) {
 	opts.Groups, opts.Members = slices.Clone(opts.Groups), slices.Clone(opts.Members)
 	var flushLog func()
 	opts.Logger, flushLog = logqueue.Wrap(opts.Logger)
+	opts.catchPanics()
 	s := &Server{opts: opts, flushLog: flushLog, metricsToken: token,
 		profiles: make(chan struct{}, maxProfiles), adminTimeouts: defaultAdminTimeouts}
 	s.ctx, s.stop = context.WithCancel(budget.Unlimited(context.Background()))

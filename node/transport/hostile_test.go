@@ -1,6 +1,7 @@
 package transport_test
 
 import (
+	"context"
 	"io"
 	"net"
 	"testing"
@@ -333,4 +334,23 @@ func TestCloseEndsHandshakes(t *testing.T) {
 	require.NoError(t, n1.Close())
 	silent.expectEnd()
 	greeted.expectEnd()
+}
+
+func TestAPanicInDialIsAFailedDial(t *testing.T) {
+	t.Parallel()
+	dials := make(chan struct{})
+	tcp := newTCP(t, transport.TCPOptions{RedialMin: time.Millisecond, RedialMax: time.Millisecond,
+		Dial: func(ctx context.Context, _ string) (net.Conn, error) {
+			select {
+			case dials <- struct{}{}:
+			case <-ctx.Done():
+			}
+			panic("broken")
+		}})
+	b := transporttest.NewBench(t, transporttest.Fabric{})
+	require.NoError(t, tcp.Start(b.Hello("n1"), b.Recorder()))
+	tcp.SetPeers(map[raft.NodeID][]string{"n2": {"127.0.0.1:7412"}})
+	for range 10 { // More than the connections to a peer.
+		<-dials
+	}
 }

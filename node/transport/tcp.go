@@ -13,6 +13,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/internal/base/listen"
 	"github.com/ledgerkv/ledgerkv/internal/base/logqueue"
 	"github.com/ledgerkv/ledgerkv/internal/base/lookup"
@@ -97,6 +98,15 @@ func (o TCPOptions) withDefaults() TCPOptions {
 				return o.TLS.DialPeer(ctx, address)
 			}
 			return lookup.Dial(ctx, address)
+		}
+	} else {
+		dial := o.Dial
+		callback := &fault.Callback{Name: "TCPOptions.Dial", Log: o.Logger}
+		o.Dial = func(ctx context.Context, address string) (conn net.Conn, err error) {
+			if callback.Run(func() { conn, err = dial(ctx, address) }) != nil {
+				return nil, errors.New("TCPOptions.Dial has panicked; the log has its stack")
+			}
+			return conn, err
 		}
 	}
 	return o

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/session"
+	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/internal/base/lookup"
 	"github.com/ledgerkv/ledgerkv/internal/base/redact"
 	"github.com/ledgerkv/ledgerkv/internal/base/wire"
@@ -110,7 +111,11 @@ func Dial(ctx context.Context, address string, opts ConnOptions) (*Conn, error) 
 	opts = opts.withDefaults()
 	ctx, cancel := context.WithTimeout(ctx, opts.HelloTimeout)
 	defer cancel()
-	conn, err := opts.Dial(ctx, address)
+	var conn net.Conn
+	err := fault.Call(func() (err error) {
+		conn, err = opts.Dial(ctx, address)
+		return err
+	})
 	if err != nil {
 		return nil, &dialError{"connecting to", address, err}
 	}
