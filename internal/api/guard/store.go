@@ -14,12 +14,19 @@ import (
 
 // Store has the methods of coord.Store.
 type Store interface {
+	// PutWith sets a key.
 	PutWith(ctx context.Context, key, value []byte, opts model.PutOptions) (model.Revision, error)
+	// Range reads keys.
 	Range(ctx context.Context, opts model.RangeOptions) (model.RangeResult, error)
+	// Txn executes a transaction.
 	Txn(ctx context.Context, txn model.Txn) (model.TxnResult, error)
+	// Watch yields the changes to keys.
 	Watch(ctx context.Context, opts model.WatchOptions) iter.Seq2[model.WatchBatch, error]
+	// Grant creates a lease.
 	Grant(ctx context.Context, ttl time.Duration) (model.LeaseID, error)
+	// KeepAlive renews a lease.
 	KeepAlive(ctx context.Context, id model.LeaseID) error
+	// Revoke ends a lease and deletes its keys.
 	Revoke(ctx context.Context, id model.LeaseID) error
 }
 
