@@ -110,7 +110,8 @@ func (a *Archive) read(ctx context.Context, f file) ([]byte, error) {
 // convert calls the program's Encrypt or Decrypt. A host does that in the background, where a panic would end the
 // process.
 func convert(f func([]byte) ([]byte, error), data []byte) ([]byte, error) {
-	err := fault.Call(func() (err error) {
+	var err error
+	fault.Catch(&err, func() (err error) { // A backup calls Encrypt on its caller's goroutine.
 		data, err = f(data)
 		return err
 	})
