@@ -71,7 +71,10 @@ func (t *core) noteFirstLook(store *storeState, s migrationState) *firstLook {
 	first := &firstLook{passed: map[string]bool{}}
 	for _, name := range s.records.Order() {
 		r := s.records[name]
-		first.passed[name] = r.Done || t.hasAddedFields(r)
+		// A program that is being replaced may reach an idle tenant's store only after its successor.
+		since := t.stores.since.Load()
+		wasInUse := since != nil && since.UnixMicro() < r.BeganAt
+		first.passed[name] = (r.Done && !wasInUse) || t.hasAddedFields(r)
 		if t.isAssumed(first, name, r) {
 			first.assumed = append(first.assumed, retired(name, "declare it with its function, and call Prepare, "+
 				"or declare BeforeMigration if this version is older"))

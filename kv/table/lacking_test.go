@@ -224,3 +224,25 @@ func TestAnOldProgramMarksItsRowsWhateverItsFirstLookHasFound(t *testing.T) {
 		require.Equal(t, 20, row.Total)
 	})
 }
+
+func TestAProgramThatWasInUseBeforeAMigrationIsOldInAnyTableThatExisted(t *testing.T) {
+	onStore(t, func(t *testing.T, ctx context.Context, busy *kv.Store) {
+		idle, created := kvtest.New(t, 1).Store(0), kvtest.New(t, 1).Store(0)
+		require.NoError(t, trails("").On(idle).Put(ctx, "k", ""))
+		old, unused := trails(""), trails("")
+		table.SetBuild(old, "never in the idle store")
+		table.SetBuild(unused, "later")
+		require.NoError(t, old.On(busy).Put(ctx, "k", ""))
+		time.Sleep(time.Second)
+		for _, store := range []*kv.Store{idle, created} {
+			require.NoError(t, table.Prepare(ctx, store, trails("a")))
+		}
+
+		require.NoError(t, old.On(idle).Put(ctx, "late", ""))
+		row, err := trails("a").On(idle).Get(ctx, "late")
+		require.NoError(t, err)
+		require.Equal(t, "a", row)
+		require.ErrorIs(t, unused.On(idle).Put(ctx, "new", "a"), table.ErrEncodingMismatch)
+		require.ErrorIs(t, old.On(created).Put(ctx, "new", ""), table.ErrEncodingMismatch)
+	})
+}

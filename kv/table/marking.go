@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/table/tablecatalog"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -225,6 +226,9 @@ func (t *core) beginMigrations(tx *txn.Tx, before catalog) error {
 			at.Began = tx.Revision() + 1
 			at.Added = t.addedFields(before)
 			at.Earlier = t.earlierPrograms(before)
+			if len(before.Fields) > 0 { // A version may create a table while its successor is in use.
+				at.BeganAt = time.Now().UnixMicro()
+			}
 		}
 		if empty {
 			at.Finish(tx.Revision())

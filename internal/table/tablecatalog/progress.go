@@ -30,6 +30,8 @@ type Progress struct {
 	Earlier []string `msgpack:"earlier,omitempty"`
 	// Began is the revision after the one at which a migration was announced.
 	Began model.Revision `msgpack:"began,omitempty"`
+	// BeganAt is the time of that in Unix microseconds, or 0 if the table was created with the migration.
+	BeganAt int64 `msgpack:"began_at,omitempty"`
 	// Finished is the revision after the one that a migration's last batch has read.
 	Finished model.Revision `msgpack:"finished,omitempty"`
 }
