@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"errors"
 	"reflect"
-	"strings"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/table/rowcodec"
@@ -73,7 +72,8 @@ func newRowCodec(codec Codec, t reflect.Type) (rowCodec, string, error) {
 	case *JSON:
 		return rowcodec.JSON(t), "json", nil
 	}
-	return rowcodec.Custom{Codec: codec}, "custom:" + nameOf(codec), nil
+	custom := rowcodec.Custom{Codec: codec}
+	return custom, "custom:" + custom.Name(), nil
 }
 
 // newLocalizer returns the function for core.localize.
@@ -88,13 +88,4 @@ func newLocalizer(codec rowCodec, zone *time.Location) (func(any) any, error) {
 		}
 		return value
 	}, nil
-}
-
-// nameOf omits type arguments, because they usually name the row's type, which may be renamed.
-func nameOf(codec Codec) string {
-	if named, ok := codec.(interface{ CodecName() string }); ok {
-		return strings.ToValidUTF8(named.CodecName(), "?")
-	}
-	name, _, _ := strings.Cut(reflect.TypeOf(codec).String(), "[")
-	return strings.TrimPrefix(name, "*")
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/api/keylog"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
+	"github.com/ledgerkv/ledgerkv/internal/table/tablekey"
 )
 
 // Test for these errors with errors.Is. A write that fails with one of them has changed nothing.
@@ -47,23 +48,8 @@ type DuplicateError struct {
 
 func (e *DuplicateError) Error() string {
 	return fmt.Sprintf("table %s: index %s: %v: rows %s and %s both have %s",
-		e.Table, e.Index, ErrDuplicate, printable(e.Key), printable(e.Other), printable(e.Value))
-}
-
-// printable formats a key or an index value. All but numbers are quoted, as they may hold any text.
-func printable(v any) string {
-	_, prints := v.(fmt.Stringer)
-	switch r := reflect.ValueOf(v); {
-	case r.CanInt(), r.CanUint():
-		return fmt.Sprintf("%d", v)
-	case r.CanFloat():
-		return fmt.Sprintf("%g", v)
-	case r.Kind() == reflect.Array && r.Type().Elem().Kind() == reflect.Uint8 && !prints:
-		v = fmt.Sprintf("%x", v) // as the command line takes it
-	case r.Kind() == reflect.Slice && r.Type().Elem().Kind() == reflect.Uint8 && !prints:
-		v = string(r.Bytes())
-	}
-	return fmt.Sprintf("%.200q", fmt.Sprint(v))
+		e.Table, e.Index, ErrDuplicate,
+		tablekey.Printable(e.Key), tablekey.Printable(e.Other), tablekey.Printable(e.Value))
 }
 
 // isInteger reports whether a key is an integer, whose form in the store is padded and hard to recognize.
@@ -119,7 +105,7 @@ func (e *rowError) Error() string {
 	if key == nil {
 		return fmt.Sprintf("table: row %.200q: %v", e.storeKey, e.err)
 	}
-	name := printable(key)
+	name := tablekey.Printable(key)
 	if !isInteger(key) { // Then the store's key is readable too, and programs may look for it.
 		name += fmt.Sprintf(" (key %.200q)", e.storeKey)
 	}

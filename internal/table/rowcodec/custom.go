@@ -3,6 +3,7 @@ package rowcodec
 import (
 	"fmt"
 	"reflect"
+	"strings"
 )
 
 // Custom gives a user's codec the methods of [Codec]. It knows no fields.
@@ -50,3 +51,13 @@ func (Custom) Kinds() []FieldKind { return nil }
 
 // Records returns nil.
 func (Custom) Records() Recorded { return nil }
+
+// Name returns the name that the catalog records. It omits type arguments, because they usually name the row's type,
+// which may be renamed.
+func (c Custom) Name() string {
+	if named, ok := c.Codec.(interface{ CodecName() string }); ok {
+		return strings.ToValidUTF8(named.CodecName(), "?")
+	}
+	name, _, _ := strings.Cut(reflect.TypeOf(c.Codec).String(), "[")
+	return strings.TrimPrefix(name, "*")
+}

@@ -268,3 +268,19 @@ func (c *Shape) Names() []string {
 	}
 	return names
 }
+
+// Printable formats a key or an index value. All but numbers are quoted, as they may hold any text.
+func Printable(v any) string {
+	_, prints := v.(fmt.Stringer)
+	switch r := reflect.ValueOf(v); {
+	case r.CanInt(), r.CanUint():
+		return fmt.Sprintf("%d", v)
+	case r.CanFloat():
+		return fmt.Sprintf("%g", v)
+	case r.Kind() == reflect.Array && r.Type().Elem().Kind() == reflect.Uint8 && !prints:
+		v = fmt.Sprintf("%x", v) // as the command line takes it
+	case r.Kind() == reflect.Slice && r.Type().Elem().Kind() == reflect.Uint8 && !prints:
+		v = string(r.Bytes())
+	}
+	return fmt.Sprintf("%.200q", fmt.Sprint(v))
+}
