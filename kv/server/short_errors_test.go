@@ -136,7 +136,8 @@ func (l *longInputs) callMethods(receivers ...any) {
 }
 
 // notCalled are the methods that take paths or addresses, and the declarations, which panic.
-var notCalled = []string{"Backup", "Reload", "HashAt", "MetadataHashAt", "Go", "Migrate", "RetireIndex"}
+var notCalled = []string{"Backup", "Reload", "HashAt", "MetadataHashAt", "Go", "Migrate",
+	"RetireIndex", "RetireMigration", "BeforeMigration"}
 
 func TestNoErrorOrLogLineRepeatsALongInput(t *testing.T) {
 	for _, size := range []int{100_000, 4000} { // The second is a valid key.
