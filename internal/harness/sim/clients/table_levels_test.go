@@ -97,7 +97,7 @@ func (r *run) startLevels() *levels {
 	}
 	r.start("outdated loader", w.loadAndRead)
 	r.start("migrator", func(a *actor) {
-		if w.migrate(a, fmt.Sprint("m", w.migrations.Load()+1)) {
+		if w.migrate(a, min(w.migrations.Load()+1, maxMigrations)) {
 			w.migrations.Add(1)
 			a.progressed()
 			a.pause(3 * time.Second)
@@ -130,9 +130,10 @@ func (w *levels) read(a *actor, p people, db model.DB) {
 		p = a.declarePeople("city", "email", "tag") // It knows nothing about the store yet.
 	}
 	if isNew && a.random.IntN(2) == 0 {
-		read.migration = fmt.Sprint("m", w.migrations.Load()+pick[int64](a.random, 0, 0, 1))
+		version := min(max(1, w.migrations.Load()+pick[int64](a.random, 0, 0, 1)), maxMigrations)
+		read.migration = migrationName(version)
 		// A reader migrates rows in memory too, and the history has only the stored ones.
-		p.Migrate(read.migration, func(string, *person) error { return nil })
+		p.migrateTo(version, leaveAsItIs)
 	}
 	lost := levelName == "AtLeastRevision" && w.history.isLost(read.oldest)
 	// Tables take other paths for a wrapper, so only some reads have one.
@@ -327,13 +328,28 @@ func (w *levels) loadAndRead(a *actor) {
 	a.pause(8 * time.Second)
 }
 
+// maxMigrations is how many migrations the versions have at most.
+const maxMigrations = 64
+
+func migrationName(version int64) string { return fmt.Sprint("m", version) }
+
+func leaveAsItIs(string, *person) error { return nil }
+
+// migrateTo declares the migrations up to one, whose function is last.
+func (p people) migrateTo(version int64, last func(string, *person) error) {
+	for i := int64(1); i < version; i++ {
+		p.Migrate(migrationName(i), leaveAsItIs)
+	}
+	p.Migrate(migrationName(version), last)
+}
+
 // migrate runs a migration, and reports whether it has finished. A program that lacks some indexes leaves all rows
 // pending in those.
-func (w *levels) migrate(a *actor, name string) bool {
+func (w *levels) migrate(a *actor, version int64) bool {
 	ctx, cancel := a.callContext()
 	defer cancel()
 	p := a.declarePeople(pick(a.random, []string{"city"}, []string{"city", "email", "tag"})...)
-	p.Migrate(name, moveToOtherCity)
+	p.migrateTo(version, moveToOtherCity)
 	opts := table.PrepareOptions{Progress: func(string, int) { a.pause(50 * time.Millisecond) }}
 	return table.PrepareWith(ctx, smallTxns{a.client}, opts, p.Table) == nil
 }

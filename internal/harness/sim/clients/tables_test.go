@@ -43,6 +43,10 @@ type people struct {
 func (r *run) declarePeople(indexes ...string) people {
 	opts := table.Options{LegacyLayout: r.seed%3 == 0}
 	p := people{table.NewWith[string, person]("people", opts), map[string]*table.Secondary[string, string, person]{}}
+	// All versions have one executable and one row type, so a program has to say that it is older than what it lacks.
+	for i := range int64(maxMigrations) {
+		p.BeforeMigration(migrationName(i + 1))
+	}
 	for _, name := range indexes {
 		declare := table.MultiIndex[string, string, person]
 		if name == "email" {
