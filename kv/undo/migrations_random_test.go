@@ -283,7 +283,12 @@ func (s *shop) checkDuring(do func()) {
 
 func TestRowsThatComeBackAreMigratedOnceAtEveryRevision(t *testing.T) {
 	first := flag.Lookup("seed").Value.(flag.Getter).Get().(uint64)
-	for seed := first; seed < first+tier.Pick[uint64](8, 200); seed++ {
+	// With this seed, keys of an index come back to a table that has never built it.
+	seeds := []uint64{5666334639478779}
+	for i := range tier.Pick[uint64](8, 200) {
+		seeds = append(seeds, first+i)
+	}
+	for _, seed := range seeds {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			run(t, 1, nil, func(_ *testing.T, f *fixture) {
 				rows := 8

@@ -80,6 +80,8 @@ func coverGenerations(indexes map[string]Index, w keyWrite) {
 	cover := func(path []byte) {
 		name, generation, ok := cutGeneration(path)
 		if x, recorded := indexes[name]; ok && recorded && generation > x.Generation {
+			// An unbuilt index with a generation counts as dropped, and no first use would build it any more.
+			x.Rebuild = x.Rebuild || (x.State == Unbuilt && x.Generation == 0)
 			x.Generation = generation
 			indexes[name] = x
 		}
