@@ -11,6 +11,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/api/once"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
+	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/internal/store/history"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
@@ -75,6 +76,7 @@ func attach(group *node.Group, opts AttachOptions, log *slog.Logger) (*Store, er
 		return nil, err
 	}
 	s := &Store{group: group, maintainer: new(atomic.Pointer[history.Maintainer]), turns: turns.NewQueue()}
+	s.tables = new(txscope.Memo)
 	s.serveLocalReads()
 	s.maintainer.Store(maintainer)
 	s.behind = fault.NewAlarm(keepUpInterval, group.KeepingUp)

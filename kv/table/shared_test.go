@@ -71,7 +71,7 @@ func onEachWay(t *testing.T, test func(t *testing.T, forRequest func() kv.DB)) {
 						t.Cleanup(func() { _ = session.Close(context.Background()) })
 						return session
 					case "pointer":
-						return &traced{DB: store}
+						return &traced{DB: store, request: 1}
 					case "nested":
 						return traced{DB: &traced{DB: traced{DB: store}}}
 					}
