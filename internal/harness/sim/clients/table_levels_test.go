@@ -314,7 +314,7 @@ func (w *levels) loadAndRead(a *actor) {
 		err := client.Update(ctx, a.client, func(tx *client.Tx) error {
 			for i := first; i < min(first+batch, w.keys); i++ {
 				row := person{ID: a.random.Uint64(), City: pick(a.random, "a", "b"), Email: fmt.Sprint("e", i)}
-				outdated.Put(tx, fmt.Sprint("p", i), row)
+				outdated.PutWith(tx, fmt.Sprint("p", i), row, table.PutOptions{RemoveTTL: true})
 			}
 			return nil
 		})
