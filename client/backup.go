@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 
-	"github.com/ledgerkv/ledgerkv/internal/api/takeover"
+	"github.com/ledgerkv/ledgerkv/internal/api/backup/takeover"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
 )
 

@@ -11,10 +11,10 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/handle"
-	"github.com/ledgerkv/ledgerkv/internal/api/once"
-	"github.com/ledgerkv/ledgerkv/internal/api/retry"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
+	"github.com/ledgerkv/ledgerkv/internal/api/rpc/retry"
 	"github.com/ledgerkv/ledgerkv/internal/api/session"
+	"github.com/ledgerkv/ledgerkv/internal/api/session/once"
 	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
 	"github.com/ledgerkv/ledgerkv/internal/base/clock"
 	"github.com/ledgerkv/ledgerkv/internal/base/lookup"

@@ -7,8 +7,8 @@ import (
 	"iter"
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/internal/api/retry"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
+	"github.com/ledgerkv/ledgerkv/internal/api/rpc/retry"
 )
 
 // Records yields the committed entries that opts select, in order, and then waits for new ones.

@@ -6,13 +6,12 @@ import (
 	"errors"
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/internal/api/inspect"
-	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
-	"github.com/ledgerkv/ledgerkv/internal/api/leaseargs"
-	"github.com/ledgerkv/ledgerkv/internal/api/once"
-	"github.com/ledgerkv/ledgerkv/internal/api/revisions"
+	"github.com/ledgerkv/ledgerkv/internal/api/backup/revisions"
+	"github.com/ledgerkv/ledgerkv/internal/api/limits/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
+	"github.com/ledgerkv/ledgerkv/internal/api/scan/inspect"
 	"github.com/ledgerkv/ledgerkv/internal/api/session"
+	"github.com/ledgerkv/ledgerkv/internal/api/session/once"
 	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -55,7 +54,7 @@ func (c *Client) GrantID(ctx context.Context, id LeaseID, ttl time.Duration) err
 }
 
 func (c *Client) grant(ctx context.Context, id LeaseID, ttl time.Duration, repeatable bool) error {
-	if err := errors.Join(leaseargs.Validate(id), leaseargs.ValidateTTL(ttl)); err != nil {
+	if err := errors.Join(session.ValidateLease(id), session.ValidateTTL(ttl)); err != nil {
 		return err
 	}
 	g := session.GrantOf(ctx)
@@ -79,7 +78,7 @@ func (c *Client) grant(ctx context.Context, id LeaseID, ttl time.Duration, repea
 func (c *Client) KeepAlive(ctx context.Context, id LeaseID) error {
 	missing, err := c.KeepAliveAll(ctx, id)
 	if err == nil && len(missing) > 0 {
-		err = leaseargs.NotFound(id)
+		err = session.LeaseNotFound(id)
 	}
 	return err
 }
@@ -87,7 +86,7 @@ func (c *Client) KeepAlive(ctx context.Context, id LeaseID) error {
 // KeepAliveAll renews up to 16,384 leases in one request, and returns the IDs of those
 // that do not exist.
 func (c *Client) KeepAliveAll(ctx context.Context, ids ...LeaseID) (missing []LeaseID, err error) {
-	if err := leaseargs.ValidateAll(ids); err != nil {
+	if err := session.ValidateLeases(ids); err != nil {
 		return nil, err
 	}
 	args, result := &rpc.RenewArgs{Leases: make([]rpc.LeaseID, len(ids))}, rpc.RenewResult{}
@@ -112,7 +111,7 @@ func (c *Client) KeepAliveAll(ctx context.Context, ids ...LeaseID) (missing []Le
 // Revoke ends a lease and deletes its keys, at one revision. If the lease does not exist, Revoke
 // fails with an *InvalidError that wraps ErrLeaseNotFound.
 func (c *Client) Revoke(ctx context.Context, id LeaseID) error {
-	if err := leaseargs.Validate(id); err != nil {
+	if err := session.ValidateLease(id); err != nil {
 		return err
 	}
 	return c.do(ctx, newRequest(c.opts.Group, rpc.VerbRevoke, &rpc.RevokeArgs{Lease: uint64(id)}, &rpc.Empty{}))
@@ -122,7 +121,7 @@ func (c *Client) Revoke(ctx context.Context, id LeaseID) error {
 // LeaseStatus fails with an *InvalidError that wraps ErrLeaseNotFound. More than 32,768 keys or 8 MiB
 // are read in pages, so keys that are attached or deleted during the call may or may not be listed.
 func (c *Client) LeaseStatus(ctx context.Context, id LeaseID) (LeaseStatus, error) {
-	if err := leaseargs.Validate(id); err != nil {
+	if err := session.ValidateLease(id); err != nil {
 		return LeaseStatus{}, err
 	}
 	list, err := c.leases(ctx, id, Linearizable)

@@ -9,7 +9,7 @@ import (
 	"net"
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/internal/base/redact"
+	"github.com/ledgerkv/ledgerkv/internal/base/logging"
 	"github.com/ledgerkv/ledgerkv/secure"
 )
 
@@ -71,7 +71,7 @@ type Options struct {
 // Format implements [fmt.Formatter]. It hides Token and Secret.
 func (o Options) Format(state fmt.State, _ rune) {
 	type fields Options
-	redact.Print(state, (*fields)(&o), &o.Token, &o.Secret)
+	logging.Redact(state, (*fields)(&o), &o.Token, &o.Secret)
 }
 
 // ReadFrom selects the replica that serves a client's reads. The choice does not weaken the

@@ -10,7 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/ledgerkv/ledgerkv/internal/api/retry"
+	"github.com/ledgerkv/ledgerkv/internal/api/rpc/retry"
 )
 
 func TestSkippedEndpointsAreProbedInTurn(t *testing.T) {

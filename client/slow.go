@@ -4,8 +4,8 @@ import (
 	"context"
 	"reflect"
 
-	"github.com/ledgerkv/ledgerkv/internal/api/retry"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
+	"github.com/ledgerkv/ledgerkv/internal/api/rpc/retry"
 )
 
 // hedgeRead hedges a read: while one node is slow to respond, it also sends the read to others. The

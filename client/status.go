@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/internal/api/retry"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
+	"github.com/ledgerkv/ledgerkv/internal/api/rpc/retry"
 	"github.com/ledgerkv/ledgerkv/internal/base/lookup"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )

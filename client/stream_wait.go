@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/internal/api/openbatch"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
+	"github.com/ledgerkv/ledgerkv/internal/api/streams/openbatch"
 )
 
 // WaitStreams blocks until one of opts.Cursors has something to read, or for opts.Wait, and reports

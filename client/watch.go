@@ -6,10 +6,10 @@ import (
 	"errors"
 	"iter"
 
-	"github.com/ledgerkv/ledgerkv/internal/api/paging"
-	"github.com/ledgerkv/ledgerkv/internal/api/retry"
-	"github.com/ledgerkv/ledgerkv/internal/api/revisions"
+	"github.com/ledgerkv/ledgerkv/internal/api/backup/revisions"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
+	"github.com/ledgerkv/ledgerkv/internal/api/rpc/retry"
+	"github.com/ledgerkv/ledgerkv/internal/api/scan/paging"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 

@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/backup"
-	"github.com/ledgerkv/ledgerkv/internal/api/lockqueue"
+	"github.com/ledgerkv/ledgerkv/internal/api/scan/lockqueue"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
 )

@@ -4,11 +4,11 @@ import (
 	"context"
 	"errors"
 
-	"github.com/ledgerkv/ledgerkv/internal/api/once"
 	"github.com/ledgerkv/ledgerkv/internal/api/session"
+	"github.com/ledgerkv/ledgerkv/internal/api/session/once"
 	"github.com/ledgerkv/ledgerkv/internal/base/outcome"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
-	"github.com/ledgerkv/ledgerkv/internal/store/leaderwait"
+	"github.com/ledgerkv/ledgerkv/kv/internal/leaderwait"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )

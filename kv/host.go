@@ -11,7 +11,7 @@ import (
 	"sync/atomic"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
-	"github.com/ledgerkv/ledgerkv/internal/base/logqueue"
+	"github.com/ledgerkv/ledgerkv/internal/base/logging"
 	"github.com/ledgerkv/ledgerkv/internal/host/archiver"
 	"github.com/ledgerkv/ledgerkv/internal/serve/monitor"
 	"github.com/ledgerkv/ledgerkv/internal/serve/observe"
@@ -147,7 +147,7 @@ func NewHost(opts HostOptions) (*Host, error) {
 	h.opts.Archive.Storage = archiver.Throttled(opts.Archive.Storage)
 	h.stores = newHostStores(h)
 	h.beginRun()
-	h.log, h.flushLog = logqueue.Wrap(opts.Node.Logger) // a single queue keeps messages in order
+	h.log, h.flushLog = logging.Queued(opts.Node.Logger) // a single queue keeps messages in order
 	defer h.flushLog()
 	h.opts.Node.Logger = h.log
 	for _, g := range opts.Groups {

@@ -6,7 +6,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/internal/api/takeover"
+	"github.com/ledgerkv/ledgerkv/internal/api/backup/takeover"
 	"github.com/ledgerkv/ledgerkv/internal/base/clock"
 	"github.com/ledgerkv/ledgerkv/internal/store/export"
 	"github.com/ledgerkv/ledgerkv/kv/archive"

@@ -12,7 +12,7 @@ import (
 	"slices"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
-	"github.com/ledgerkv/ledgerkv/internal/base/redact"
+	"github.com/ledgerkv/ledgerkv/internal/base/logging"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/raft"
@@ -62,7 +62,7 @@ type HostOptions struct {
 // Format implements [fmt.Formatter]. It hides Secret.
 func (o HostOptions) Format(state fmt.State, _ rune) {
 	type fields HostOptions
-	redact.Print(state, (*fields)(&o), &o.Secret)
+	logging.Redact(state, (*fields)(&o), &o.Secret)
 }
 
 // GroupOptions configure one group of a Host. Start from StoreGroup, LogGroup or MachineGroup.

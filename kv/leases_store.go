@@ -6,12 +6,11 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/internal/api/budget"
-	"github.com/ledgerkv/ledgerkv/internal/api/leaseargs"
-	"github.com/ledgerkv/ledgerkv/internal/api/once"
-	"github.com/ledgerkv/ledgerkv/internal/api/revisions"
+	"github.com/ledgerkv/ledgerkv/internal/api/backup/revisions"
+	"github.com/ledgerkv/ledgerkv/internal/api/limits/budget"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/api/session"
+	"github.com/ledgerkv/ledgerkv/internal/api/session/once"
 	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/internal/base/outcome"
@@ -81,7 +80,7 @@ func (s *Store) GrantID(ctx context.Context, id LeaseID, ttl time.Duration) (err
 			s.noteGranted(&c, id)
 		}
 	}()
-	if err := errors.Join(leaseargs.Validate(id), leaseargs.ValidateTTL(ttl)); err != nil {
+	if err := errors.Join(session.ValidateLease(id), session.ValidateTTL(ttl)); err != nil {
 		return err
 	}
 	grant := session.GrantOf(ctx)
@@ -103,7 +102,7 @@ func (s *Store) GrantID(ctx context.Context, id LeaseID, ttl time.Duration) (err
 func (s *Store) KeepAlive(ctx context.Context, id LeaseID) error {
 	missing, err := s.KeepAliveAll(ctx, id)
 	if err == nil && len(missing) > 0 {
-		err = leaseargs.NotFound(id)
+		err = session.LeaseNotFound(id)
 	}
 	return err
 }
@@ -114,7 +113,7 @@ func (s *Store) KeepAliveAll(ctx context.Context, ids ...LeaseID) (missing []Lea
 	var c call
 	s.beginWrite(ctx, &c, rpc.VerbRenew)
 	defer s.end(&c, nil, &err)
-	if err := leaseargs.ValidateAll(ids); err != nil {
+	if err := session.ValidateLeases(ids); err != nil {
 		return nil, err
 	}
 	var result statemachine.Result
@@ -137,7 +136,7 @@ func (s *Store) Revoke(ctx context.Context, id LeaseID) (err error) {
 	var c call
 	effects := s.beginChange(ctx, &c, rpc.VerbRevoke)
 	defer s.end(&c, nil, &err)
-	if err := leaseargs.Validate(id); err != nil {
+	if err := session.ValidateLease(id); err != nil {
 		return err
 	}
 	result, err := s.propose(ctx, &c, kvmachine.AppendRevoke(nil, id))
@@ -154,7 +153,7 @@ func (s *Store) LeaseStatus(ctx context.Context, id LeaseID) (_ LeaseStatus, err
 	var c call
 	s.beginRead(ctx, &c, rpc.VerbLeases)
 	defer s.end(&c, nil, &err)
-	if err := errors.Join(leaseargs.Validate(id), s.waitForReadLevelTimed(ctx, &c, Linearizable)); err != nil {
+	if err := errors.Join(session.ValidateLease(id), s.waitForReadLevelTimed(ctx, &c, Linearizable)); err != nil {
 		return LeaseStatus{}, err
 	}
 	return read(ctx, c.hold, s.replica, func(m *kvmachine.Machine) (LeaseStatus, error) {

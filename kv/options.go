@@ -6,7 +6,7 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/internal/base/redact"
+	"github.com/ledgerkv/ledgerkv/internal/base/logging"
 	"github.com/ledgerkv/ledgerkv/node"
 )
 
@@ -156,7 +156,7 @@ type Options struct {
 // Format implements [fmt.Formatter]. It hides Secret.
 func (o Options) Format(state fmt.State, _ rune) {
 	type fields Options
-	redact.Print(state, (*fields)(&o), &o.Secret)
+	logging.Redact(state, (*fields)(&o), &o.Secret)
 }
 
 // Validate checks the options, and returns one error that lists the problems.

@@ -6,7 +6,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/internal/api/revisions"
+	"github.com/ledgerkv/ledgerkv/internal/api/backup/revisions"
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
 	"github.com/ledgerkv/ledgerkv/internal/host/archiver"
 	"github.com/ledgerkv/ledgerkv/internal/host/restorer"

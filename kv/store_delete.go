@@ -5,10 +5,10 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/ledgerkv/ledgerkv/internal/api/inspect"
-	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
-	"github.com/ledgerkv/ledgerkv/internal/api/paging"
+	"github.com/ledgerkv/ledgerkv/internal/api/limits/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
+	"github.com/ledgerkv/ledgerkv/internal/api/scan/inspect"
+	"github.com/ledgerkv/ledgerkv/internal/api/scan/paging"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv/model"

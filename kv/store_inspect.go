@@ -1,8 +1,8 @@
 package kv
 
 import (
-	"github.com/ledgerkv/ledgerkv/internal/api/inspect"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
+	"github.com/ledgerkv/ledgerkv/internal/api/scan/inspect"
 	"github.com/ledgerkv/ledgerkv/internal/api/session"
 	"github.com/ledgerkv/ledgerkv/internal/serve/monitor"
 )

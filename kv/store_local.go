@@ -3,9 +3,9 @@ package kv
 import (
 	"context"
 
-	"github.com/ledgerkv/ledgerkv/internal/api/budget"
-	"github.com/ledgerkv/ledgerkv/internal/api/inspect"
+	"github.com/ledgerkv/ledgerkv/internal/api/limits/budget"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
+	"github.com/ledgerkv/ledgerkv/internal/api/scan/inspect"
 	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 )

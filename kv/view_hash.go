@@ -3,7 +3,7 @@ package kv
 import (
 	"context"
 
-	"github.com/ledgerkv/ledgerkv/internal/api/paging"
+	"github.com/ledgerkv/ledgerkv/internal/api/scan/paging"
 )
 
 // Hash returns a SHA-256 hash of the view's revision number and of all items in the view. Healthy

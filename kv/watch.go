@@ -7,8 +7,8 @@ import (
 	"iter"
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/internal/api/paging"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
+	"github.com/ledgerkv/ledgerkv/internal/api/scan/paging"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 )
 

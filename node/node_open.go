@@ -9,7 +9,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
 	"github.com/ledgerkv/ledgerkv/internal/base/listen"
-	"github.com/ledgerkv/ledgerkv/internal/base/logqueue"
+	"github.com/ledgerkv/ledgerkv/internal/base/logging"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
 )
 
@@ -48,7 +48,7 @@ func (s *succession) open(opts Options) (*Node, error) {
 	}
 	flushLog := func() {}
 	if !opts.Manual { // a harness sees a line before the next one is logged
-		opts.Logger, flushLog = logqueue.Wrap(opts.Logger)
+		opts.Logger, flushLog = logging.Queued(opts.Logger)
 	}
 	defer flushLog()
 	logMissingSuspends(opts.Clock, opts.Logger)

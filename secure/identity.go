@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
-	"github.com/ledgerkv/ledgerkv/internal/base/redact"
+	"github.com/ledgerkv/ledgerkv/internal/base/logging"
 	"github.com/ledgerkv/ledgerkv/internal/base/textfile"
 )
 
@@ -69,7 +69,7 @@ type Options struct {
 // Format implements [fmt.Formatter]. It hides Secret.
 func (o Options) Format(state fmt.State, _ rune) {
 	type fields Options
-	redact.Print(state, (*fields)(&o), &o.Secret)
+	logging.Redact(state, (*fields)(&o), &o.Secret)
 }
 
 // Identity holds this process's certificate and the authorities that it trusts. It is safe for

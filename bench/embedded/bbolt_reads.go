@@ -7,7 +7,7 @@ import (
 
 	"go.etcd.io/bbolt"
 
-	"github.com/ledgerkv/ledgerkv/internal/bench/indexed"
+	"github.com/ledgerkv/ledgerkv/internal/bench/workloads/indexed"
 )
 
 var errNoRow = errors.New("there is no such row")

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"reflect"
 
-	"github.com/ledgerkv/ledgerkv/internal/bench/indexed"
+	"github.com/ledgerkv/ledgerkv/internal/bench/workloads/indexed"
 	"github.com/ledgerkv/ledgerkv/internal/table/rowcodec"
 )
 

@@ -10,10 +10,10 @@ import (
 	"slices"
 
 	"github.com/ledgerkv/ledgerkv/bench/embedded/internal/postgres"
-	"github.com/ledgerkv/ledgerkv/internal/bench/indexed"
 	"github.com/ledgerkv/ledgerkv/internal/bench/load"
 	"github.com/ledgerkv/ledgerkv/internal/bench/ours"
 	"github.com/ledgerkv/ledgerkv/internal/bench/suite"
+	"github.com/ledgerkv/ledgerkv/internal/bench/workloads/indexed"
 )
 
 // cacheBytes is about what LedgerKV's caches take by default on Pebble, before they grow.

@@ -5,9 +5,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/ledgerkv/ledgerkv/internal/bench/indexed"
 	"github.com/ledgerkv/ledgerkv/internal/bench/load"
 	"github.com/ledgerkv/ledgerkv/internal/bench/ours"
+	"github.com/ledgerkv/ledgerkv/internal/bench/workloads/indexed"
 )
 
 func TestEverySystemKeepsItsRowsAndRefusesDuplicates(t *testing.T) {

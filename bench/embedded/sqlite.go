@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"sync"
 
-	"github.com/ledgerkv/ledgerkv/internal/bench/indexed"
+	"github.com/ledgerkv/ledgerkv/internal/bench/workloads/indexed"
 )
 
 var sqlitePeer = peer{

@@ -21,8 +21,8 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/bench/limits"
 	"github.com/ledgerkv/ledgerkv/internal/bench/load"
 	"github.com/ledgerkv/ledgerkv/internal/bench/ours"
-	"github.com/ledgerkv/ledgerkv/internal/bench/partitions"
 	"github.com/ledgerkv/ledgerkv/internal/bench/suite"
+	"github.com/ledgerkv/ledgerkv/internal/bench/workloads/partitions"
 	"github.com/ledgerkv/ledgerkv/kv"
 )
 

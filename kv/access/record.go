@@ -8,7 +8,7 @@ import (
 	"math"
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
+	"github.com/ledgerkv/ledgerkv/internal/api/limits/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/base/byteread"
 )
 

@@ -3,7 +3,7 @@ package coord
 import (
 	"context"
 
-	"github.com/ledgerkv/ledgerkv/internal/api/guard"
+	"github.com/ledgerkv/ledgerkv/kv/internal/guard"
 )
 
 // embeddedStore is a Store that is bound to one replica, as *kv.Store is.

@@ -8,7 +8,7 @@ import (
 	"iter"
 	"strconv"
 
-	"github.com/ledgerkv/ledgerkv/internal/api/paging"
+	"github.com/ledgerkv/ledgerkv/internal/api/scan/paging"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 

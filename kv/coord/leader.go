@@ -9,16 +9,16 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/internal/api/guard"
 	"github.com/ledgerkv/ledgerkv/internal/api/keylog"
-	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
-	"github.com/ledgerkv/ledgerkv/internal/api/lockqueue"
-	"github.com/ledgerkv/ledgerkv/internal/api/once"
+	"github.com/ledgerkv/ledgerkv/internal/api/limits/kvlimit"
+	"github.com/ledgerkv/ledgerkv/internal/api/scan/lockqueue"
 	"github.com/ledgerkv/ledgerkv/internal/api/session"
+	"github.com/ledgerkv/ledgerkv/internal/api/session/once"
 	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
 	"github.com/ledgerkv/ledgerkv/internal/base/clock"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
-	"github.com/ledgerkv/ledgerkv/internal/base/redact"
+	"github.com/ledgerkv/ledgerkv/internal/base/logging"
+	"github.com/ledgerkv/ledgerkv/kv/internal/guard"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -78,7 +78,7 @@ func WhileLeaderWith(
 	c := &candidate{
 		name: name, lead: lead, value: bytes.Clone(opts.Value),
 		ttl: cmp.Or(opts.TTL, defaultLeaderTTL),
-		log: cmp.Or(opts.Logger, slog.Default()).With("election", redact.Brief(name)),
+		log: cmp.Or(opts.Logger, slog.Default()).With("election", logging.Brief(name)),
 	}
 	c.store = guard.New(underlyingStore(store), c.log)
 	err := c.validate()

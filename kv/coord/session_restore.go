@@ -6,11 +6,11 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/ledgerkv/ledgerkv/internal/api/once"
-	"github.com/ledgerkv/ledgerkv/internal/api/revisions"
+	"github.com/ledgerkv/ledgerkv/internal/api/backup/revisions"
 	"github.com/ledgerkv/ledgerkv/internal/api/session"
+	"github.com/ledgerkv/ledgerkv/internal/api/session/once"
 	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
-	"github.com/ledgerkv/ledgerkv/internal/store/turns"
+	"github.com/ledgerkv/ledgerkv/internal/api/txscope/turns"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 

@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/internal/api/budget"
+	"github.com/ledgerkv/ledgerkv/internal/api/limits/budget"
 	"github.com/ledgerkv/ledgerkv/internal/base/listen"
 	"github.com/ledgerkv/ledgerkv/secure"
 )

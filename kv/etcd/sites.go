@@ -8,7 +8,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/serve/monitor"
 	"github.com/ledgerkv/ledgerkv/internal/serve/service"
-	"github.com/ledgerkv/ledgerkv/internal/serve/site"
+	"github.com/ledgerkv/ledgerkv/internal/serve/web"
 	"github.com/ledgerkv/ledgerkv/secure"
 )
 
@@ -36,7 +36,7 @@ func (s *Server) refuseOtherSites(next http.Handler) http.HandlerFunc {
 // siteProblem returns why a request may come from another site, or "".
 func (s *Server) siteProblem(r *http.Request) string {
 	switch {
-	case site.Foreign(r):
+	case web.FromOtherSite(r):
 		return "the etcd port does not serve requests from other sites"
 	case s.ownHosts().Match(r):
 		return ""
@@ -49,12 +49,12 @@ func (s *Server) siteProblem(r *http.Request) string {
 }
 
 // ownHosts returns the names that the node advertises.
-func (s *Server) ownHosts() site.Hosts {
+func (s *Server) ownHosts() web.Hosts {
 	s.mu.Lock()
 	address := s.address
 	s.mu.Unlock()
 	n := s.store.Host().Options().Node
-	return site.HostsOf(address, n.Client, n.Listen)
+	return web.HostsOf(address, n.Client, n.Listen)
 }
 
 // hasUnknownNames reports whether the port is meant for other machines, which may know it under any

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/ledgerkv/ledgerkv/internal/base/redact"
+	"github.com/ledgerkv/ledgerkv/internal/base/logging"
 )
 
 var (
@@ -58,7 +58,7 @@ func (e *InvalidError) Error() string {
 	if e.Err == ErrLeaseNotFound || e.Err == ErrSessionEnded { // The request itself was right.
 		kind = ""
 	}
-	return fmt.Sprintf("kv: %s%s: %s; nothing was done", kind, redact.Shorten(e.Field), redact.Shorten(e.Problem))
+	return fmt.Sprintf("kv: %s%s: %s; nothing was done", kind, logging.Shorten(e.Field), logging.Shorten(e.Problem))
 }
 
 // Unwrap returns Err.

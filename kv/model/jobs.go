@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
+	"github.com/ledgerkv/ledgerkv/internal/api/limits/kvlimit"
 )
 
 // The limits of a JobReport.

@@ -3,7 +3,7 @@ package model
 import (
 	"fmt"
 
-	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
+	"github.com/ledgerkv/ledgerkv/internal/api/limits/kvlimit"
 )
 
 // ValidateKey fails with an *InvalidError unless key has 1 to 4,096 bytes.

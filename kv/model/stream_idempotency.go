@@ -5,7 +5,7 @@ import (
 	"encoding/hex"
 	"fmt"
 
-	"github.com/ledgerkv/ledgerkv/internal/api/tickmark"
+	"github.com/ledgerkv/ledgerkv/kv/internal/tickmark"
 )
 
 // IdempotencyKey returns 32 hexadecimal digits that identify a message for its Consumer. Send them with a request to

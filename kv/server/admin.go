@@ -9,7 +9,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/api/rights"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/serve/monitor"
-	"github.com/ledgerkv/ledgerkv/internal/serve/monitor/profiles"
+	"github.com/ledgerkv/ledgerkv/kv/server/internal/profiles"
 )
 
 // Admin returns the HTTP handler of the admin port. [Options.AdminAccess] restricts the port's

@@ -3,7 +3,7 @@ package server
 import (
 	"context"
 
-	"github.com/ledgerkv/ledgerkv/internal/serve/site"
+	"github.com/ledgerkv/ledgerkv/internal/serve/web"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
 	"github.com/ledgerkv/ledgerkv/kv/server/internal/console"
 )
@@ -24,7 +24,7 @@ func (s *Server) newConsole() console.Handler {
 	opts.Admins = s.adminAddresses
 	opts.Locate = func(ctx context.Context, group string) error { return s.locate(ctx, group, 0, false) }
 	self := s.opts.member(s.opts.id)
-	opts.Hosts = site.HostsOf(self.Admin, self.Client, self.Peer)
+	opts.Hosts = web.HostsOf(self.Admin, self.Client, self.Peer)
 	opts.Data = access.showsData()
 	if s.opts.host != nil {
 		if a := s.opts.host.Options().Archive; a.Storage != nil {

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/ledgerkv/ledgerkv/internal/api/inspect"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
+	"github.com/ledgerkv/ledgerkv/internal/api/scan/inspect"
 	"github.com/ledgerkv/ledgerkv/internal/serve/monitor"
 	"github.com/ledgerkv/ledgerkv/internal/serve/service"
 	"github.com/ledgerkv/ledgerkv/node"

@@ -3,8 +3,8 @@ package server
 import (
 	"context"
 
-	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
-	"github.com/ledgerkv/ledgerkv/internal/api/revisions"
+	"github.com/ledgerkv/ledgerkv/internal/api/backup/revisions"
+	"github.com/ledgerkv/ledgerkv/internal/api/limits/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/api/session"
 	"github.com/ledgerkv/ledgerkv/internal/serve/service"

@@ -10,9 +10,9 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/ledgerkv/ledgerkv/internal/api/budget"
+	"github.com/ledgerkv/ledgerkv/internal/api/limits/budget"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
-	"github.com/ledgerkv/ledgerkv/internal/base/logqueue"
+	"github.com/ledgerkv/ledgerkv/internal/base/logging"
 	"github.com/ledgerkv/ledgerkv/internal/serve/monitor"
 	"github.com/ledgerkv/ledgerkv/internal/serve/overview"
 	"github.com/ledgerkv/ledgerkv/internal/serve/service"
@@ -83,7 +83,7 @@ func New(opts Options) (*Server, error) {
 	opts.setDefaults()
 	opts.Groups, opts.Members = slices.Clone(opts.Groups), slices.Clone(opts.Members)
 	var flushLog func()
-	opts.Logger, flushLog = logqueue.Wrap(opts.Logger)
+	opts.Logger, flushLog = logging.Queued(opts.Logger)
 	opts.catchPanics()
 	s := &Server{opts: opts, flushLog: flushLog, metricsToken: token,
 		profiles: make(chan struct{}, maxProfiles), adminTimeouts: defaultAdminTimeouts}

@@ -6,12 +6,12 @@ import (
 	"errors"
 	"log/slog"
 
-	"github.com/ledgerkv/ledgerkv/internal/api/guard"
 	"github.com/ledgerkv/ledgerkv/internal/api/keylog"
-	"github.com/ledgerkv/ledgerkv/internal/api/once"
+	"github.com/ledgerkv/ledgerkv/internal/api/session/once"
 	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
-	"github.com/ledgerkv/ledgerkv/internal/base/redact"
+	"github.com/ledgerkv/ledgerkv/internal/base/logging"
 	"github.com/ledgerkv/ledgerkv/kv/coord"
+	"github.com/ledgerkv/ledgerkv/kv/internal/guard"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/txn"
 )
@@ -145,5 +145,5 @@ type closingDB interface {
 
 // logger adds the consumer's names to a logger. They may not be valid yet.
 func (id consumerID) logger(log *slog.Logger) *slog.Logger {
-	return log.With("stream", redact.Brief(id.stream), "consumer", redact.Brief(id.name))
+	return log.With("stream", logging.Brief(id.stream), "consumer", logging.Brief(id.name))
 }

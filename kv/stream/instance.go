@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/keylog"
-	"github.com/ledgerkv/ledgerkv/internal/api/openbatch"
+	"github.com/ledgerkv/ledgerkv/internal/api/streams/openbatch"
 	"github.com/ledgerkv/ledgerkv/internal/base/clock"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/kv/coord"

@@ -11,13 +11,13 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/internal/api/consumerkeys"
 	"github.com/ledgerkv/ledgerkv/internal/api/keylog"
-	"github.com/ledgerkv/ledgerkv/internal/api/once"
-	"github.com/ledgerkv/ledgerkv/internal/api/tickmark"
+	"github.com/ledgerkv/ledgerkv/internal/api/session/once"
+	"github.com/ledgerkv/ledgerkv/internal/api/streams/consumerkeys"
 	"github.com/ledgerkv/ledgerkv/internal/base/clock"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
-	"github.com/ledgerkv/ledgerkv/internal/base/redact"
+	"github.com/ledgerkv/ledgerkv/internal/base/logging"
+	"github.com/ledgerkv/ledgerkv/kv/internal/tickmark"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/stream/internal/tally"
 	"github.com/ledgerkv/ledgerkv/kv/txn"
@@ -68,7 +68,7 @@ func (s *Typed[T]) Periodic(
 	ctx context.Context, db model.DB, name string, schedule Schedule,
 	value func(tick time.Time) T, opts ...AppendOption,
 ) error {
-	log := slog.With("stream", redact.Brief(s.name), "periodic", redact.Brief(name))
+	log := slog.With("stream", logging.Brief(s.name), "periodic", logging.Brief(name))
 	err := consumerID{s.name, name}.validate()
 	if interval, ok := schedule.(every); ok && interval <= 0 {
 		err = errors.Join(err, invalid("schedule", "expected a positive interval, found %v", time.Duration(interval)))

@@ -5,8 +5,8 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
-	"github.com/ledgerkv/ledgerkv/internal/api/leaseargs"
+	"github.com/ledgerkv/ledgerkv/internal/api/limits/kvlimit"
+	"github.com/ledgerkv/ledgerkv/internal/api/session"
 	"github.com/ledgerkv/ledgerkv/internal/table/tablecatalog"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/txn"
@@ -17,7 +17,7 @@ func (o PutOptions) validate(t *core) error {
 		return t.invalid("options", errors.New("expected at most one of TTL, Lease, KeepTTL and RemoveTTL"))
 	}
 	if o.TTL != 0 {
-		return leaseargs.ValidateTTL(o.TTL)
+		return session.ValidateTTL(o.TTL)
 	}
 	return nil
 }

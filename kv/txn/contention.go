@@ -8,11 +8,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
-	"github.com/ledgerkv/ledgerkv/internal/api/once"
+	"github.com/ledgerkv/ledgerkv/internal/api/limits/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/api/session"
+	"github.com/ledgerkv/ledgerkv/internal/api/session/once"
+	"github.com/ledgerkv/ledgerkv/internal/api/txscope/turns"
 	"github.com/ledgerkv/ledgerkv/internal/base/clock"
-	"github.com/ledgerkv/ledgerkv/internal/store/turns"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/internal/api/leaseargs"
-	"github.com/ledgerkv/ledgerkv/internal/api/once"
+	"github.com/ledgerkv/ledgerkv/internal/api/session"
+	"github.com/ledgerkv/ledgerkv/internal/api/session/once"
 	"github.com/ledgerkv/ledgerkv/internal/base/outcome"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -29,7 +29,7 @@ type grant struct {
 func (tx *Tx) Grant(ttl time.Duration) (model.LeaseID, error) {
 	tx, guard := tx.lock()
 	defer guard.Unlock()
-	if tx.Err() != nil || !tx.writable(leaseargs.ValidateTTL(ttl)) {
+	if tx.Err() != nil || !tx.writable(session.ValidateTTL(ttl)) {
 		return 0, tx.Err()
 	}
 	id, err := tx.grant(ttl)
@@ -65,7 +65,7 @@ func (tx *Tx) grant(ttl time.Duration) (id model.LeaseID, err error) {
 func (tx *Tx) Revoke(id model.LeaseID) {
 	tx, guard := tx.lock()
 	defer guard.Unlock()
-	if tx.writable(leaseargs.Validate(id)) {
+	if tx.writable(session.ValidateLease(id)) {
 		tx.revokes = append(tx.revokes, id)
 	}
 }

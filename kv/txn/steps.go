@@ -5,8 +5,8 @@ import (
 	"context"
 	"slices"
 
-	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
-	"github.com/ledgerkv/ledgerkv/internal/api/openbatch"
+	"github.com/ledgerkv/ledgerkv/internal/api/limits/kvlimit"
+	"github.com/ledgerkv/ledgerkv/internal/api/streams/openbatch"
 	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )

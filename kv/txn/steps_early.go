@@ -5,8 +5,8 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/ledgerkv/ledgerkv/internal/api/once"
-	"github.com/ledgerkv/ledgerkv/internal/api/openbatch"
+	"github.com/ledgerkv/ledgerkv/internal/api/session/once"
+	"github.com/ledgerkv/ledgerkv/internal/api/streams/openbatch"
 	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )

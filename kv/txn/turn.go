@@ -5,9 +5,9 @@ import (
 	"errors"
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
+	"github.com/ledgerkv/ledgerkv/internal/api/limits/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
-	"github.com/ledgerkv/ledgerkv/internal/store/turns"
+	"github.com/ledgerkv/ledgerkv/internal/api/txscope/turns"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/client"
-	"github.com/ledgerkv/ledgerkv/internal/api/paging"
+	"github.com/ledgerkv/ledgerkv/internal/api/scan/paging"
 	"github.com/ledgerkv/ledgerkv/internal/offline/replay"
 	"github.com/ledgerkv/ledgerkv/internal/table/tablecatalog"
 	"github.com/ledgerkv/ledgerkv/kv/archive"

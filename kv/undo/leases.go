@@ -11,10 +11,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/internal/api/consumerkeys"
-	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
-	"github.com/ledgerkv/ledgerkv/internal/api/once"
+	"github.com/ledgerkv/ledgerkv/internal/api/limits/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/api/session"
+	"github.com/ledgerkv/ledgerkv/internal/api/session/once"
+	"github.com/ledgerkv/ledgerkv/internal/api/streams/consumerkeys"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )

@@ -11,8 +11,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
-	"github.com/ledgerkv/ledgerkv/internal/api/lockqueue"
+	"github.com/ledgerkv/ledgerkv/internal/api/limits/kvlimit"
+	"github.com/ledgerkv/ledgerkv/internal/api/scan/lockqueue"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/access"
 	"github.com/ledgerkv/ledgerkv/kv/archive"

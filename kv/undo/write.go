@@ -5,8 +5,8 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/ledgerkv/ledgerkv/internal/api/consumerkeys"
-	"github.com/ledgerkv/ledgerkv/internal/api/once"
+	"github.com/ledgerkv/ledgerkv/internal/api/session/once"
+	"github.com/ledgerkv/ledgerkv/internal/api/streams/consumerkeys"
 	"github.com/ledgerkv/ledgerkv/internal/base/outcome"
 	"github.com/ledgerkv/ledgerkv/internal/table/tablecatalog"
 	"github.com/ledgerkv/ledgerkv/kv"

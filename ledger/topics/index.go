@@ -12,7 +12,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
-	"github.com/ledgerkv/ledgerkv/internal/base/logqueue"
+	"github.com/ledgerkv/ledgerkv/internal/base/logging"
 	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
@@ -149,7 +149,7 @@ func Open(o Options) (*Index, error) {
 		interrupt: func() {}, flushLog: func() {}, stopped: make(chan struct{}),
 	}
 	if !o.Manual {
-		x.opts.Logger, x.flushLog = logqueue.Wrap(o.Logger)
+		x.opts.Logger, x.flushLog = logging.Queued(o.Logger)
 	}
 	x.ctx, x.cancel = context.WithCancel(context.Background())
 	if err := x.open(); err != nil {

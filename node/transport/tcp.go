@@ -15,7 +15,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/internal/base/listen"
-	"github.com/ledgerkv/ledgerkv/internal/base/logqueue"
+	"github.com/ledgerkv/ledgerkv/internal/base/logging"
 	"github.com/ledgerkv/ledgerkv/internal/base/lookup"
 	"github.com/ledgerkv/ledgerkv/internal/base/wire"
 	"github.com/ledgerkv/ledgerkv/raft"
@@ -205,7 +205,7 @@ func NewTCP(opts TCPOptions) (*TCP, error) {
 		return nil, fmt.Errorf("transport: expected to listen on %s: %w", opts.Address, err)
 	}
 	var flushLog func()
-	opts.Logger, flushLog = logqueue.Wrap(opts.Logger)
+	opts.Logger, flushLog = logging.Queued(opts.Logger)
 	t := &TCP{
 		opts:       opts,
 		flushLog:   flushLog,

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/ledgerkv/ledgerkv/internal/base/redact"
+	"github.com/ledgerkv/ledgerkv/internal/base/logging"
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 
@@ -103,7 +103,7 @@ func (b *batch) Delete(key []byte) (bool, error) {
 func (b *batch) change(at *slot, was *version, to *statemachine.Item) (*version, error) {
 	if was != nil && was.mod == b.revision {
 		return nil, fmt.Errorf("btree: key %q is changed twice in revision %d, expected once",
-			redact.Key(was.key()), b.revision)
+			logging.ShortKey(was.key()), b.revision)
 	}
 	to.Mod = b.revision
 	v := newVersion(to, b.sub)

@@ -9,7 +9,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"github.com/ledgerkv/ledgerkv/internal/base/redact"
+	"github.com/ledgerkv/ledgerkv/internal/base/logging"
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 
@@ -156,17 +156,17 @@ func (k formattedKey) Format(s fmt.State, _ rune) {
 		epoch, rest, ok = takeNumber(rest)
 	}
 	if !ok || len(rest) == 0 {
-		fmt.Fprintf(s, "%q", redact.Key(k))
+		fmt.Fprintf(s, "%q", logging.ShortKey(k))
 		return
 	}
 	if n := len(rest) - suffixBytes; rest[0] == tableVersions && split(k) < len(k) && n > 1 {
 		_, rev := splitVersionKey(k)
-		fmt.Fprintf(s, "%d/%d/%c/%q@%d", group, epoch, rest[0], redact.Key(rest[1:n-1]), uint64(rev))
+		fmt.Fprintf(s, "%d/%d/%c/%q@%d", group, epoch, rest[0], logging.ShortKey(rest[1:n-1]), uint64(rev))
 		return
 	}
 	if rest[0] == tableMeta || rest[0] == tableBlocks { // These hold no user's key.
 		fmt.Fprintf(s, "%d/%d/%c/%x", group, epoch, rest[0], rest[1:])
 		return
 	}
-	fmt.Fprintf(s, "%d/%d/%c/%q", group, epoch, rest[0], redact.Key(rest[1:]))
+	fmt.Fprintf(s, "%d/%d/%c/%q", group, epoch, rest[0], logging.ShortKey(rest[1:]))
 }

@@ -3,7 +3,7 @@ package backup
 import (
 	"context"
 
-	"github.com/ledgerkv/ledgerkv/internal/api/consumerkeys"
+	"github.com/ledgerkv/ledgerkv/internal/api/streams/consumerkeys"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 

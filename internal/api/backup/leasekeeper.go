@@ -9,8 +9,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
-	"github.com/ledgerkv/ledgerkv/internal/api/leaseargs"
+	"github.com/ledgerkv/ledgerkv/internal/api/limits/kvlimit"
+	"github.com/ledgerkv/ledgerkv/internal/api/session"
 	"github.com/ledgerkv/ledgerkv/internal/base/clock"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/internal/base/outcome"
@@ -89,7 +89,7 @@ func (k *LeaseKeeper) Grant(ctx context.Context, id model.LeaseID, ttl time.Dura
 				if takeovers++; takeovers == maxTakeovers {
 					return fmt.Errorf("lease %d may belong to another user: %w", id, model.ErrLeaseExists)
 				}
-				err = leaseargs.NotFound(id)
+				err = session.LeaseNotFound(id)
 			}
 		}
 		if err == nil {

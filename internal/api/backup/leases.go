@@ -12,11 +12,10 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
-	"github.com/ledgerkv/ledgerkv/internal/api/leaseargs"
-	"github.com/ledgerkv/ledgerkv/internal/api/lockqueue"
-	"github.com/ledgerkv/ledgerkv/internal/api/once"
+	"github.com/ledgerkv/ledgerkv/internal/api/limits/kvlimit"
+	"github.com/ledgerkv/ledgerkv/internal/api/scan/lockqueue"
 	"github.com/ledgerkv/ledgerkv/internal/api/session"
+	"github.com/ledgerkv/ledgerkv/internal/api/session/once"
 	"github.com/ledgerkv/ledgerkv/internal/base/text"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -58,7 +57,7 @@ func (e *parsedExtras) readLeases(j *text.JSON) error {
 		}
 		id := model.LeaseID(f.number("id", 64))
 		ttl := time.Duration(min(f.number("ttl_ms", 64), uint64(model.MaxLeaseTTL.Milliseconds())+1)) * time.Millisecond
-		if err := cmp.Or(f.err, leaseargs.Validate(id), leaseargs.ValidateTTL(ttl)); err != nil {
+		if err := cmp.Or(f.err, session.ValidateLease(id), session.ValidateTTL(ttl)); err != nil {
 			return j.Fault("leases: %w", err)
 		}
 		owner := f.texts["owner"]
@@ -222,7 +221,7 @@ func (v reviver) endWrites(ctx context.Context, id model.LeaseID) error {
 		return err
 	})
 	if errors.Is(err, model.ErrSessionEnded) {
-		return leaseargs.NotFound(id) // The keeper grants it again.
+		return session.LeaseNotFound(id) // The keeper grants it again.
 	}
 	return err
 }

@@ -8,8 +8,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/ledgerkv/ledgerkv/internal/api/lockqueue"
-	"github.com/ledgerkv/ledgerkv/internal/base/redact"
+	"github.com/ledgerkv/ledgerkv/internal/api/scan/lockqueue"
+	"github.com/ledgerkv/ledgerkv/internal/base/logging"
 	"github.com/ledgerkv/ledgerkv/internal/base/text"
 	"github.com/ledgerkv/ledgerkv/kv/access"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -34,7 +34,7 @@ func (i *readItem) queue() (_ lockqueue.Queue, ok bool) {
 
 // fault is an error about the item.
 func (i *readItem) fault(format string, args ...any) error {
-	key := text.OnLine([]byte(redact.Brief(i.key)))
+	key := text.OnLine([]byte(logging.Brief(i.key)))
 	return fmt.Errorf("line %d: item %d, key %s: %w", i.line, i.number, key, fmt.Errorf(format, args...))
 }
 

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
-	"github.com/ledgerkv/ledgerkv/internal/base/redact"
+	"github.com/ledgerkv/ledgerkv/internal/base/logging"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -48,7 +48,7 @@ func Err(err error) slog.Attr {
 	return slog.Any("err", fault.LogValue(err))
 }
 
-// Cut shortens each quoted part of a text as redact.Key does.
+// Cut shortens each quoted part of a text as logging.ShortKey does.
 func Cut(text string) string {
 	var out strings.Builder
 	for {
@@ -62,7 +62,7 @@ func Cut(text string) string {
 			return out.String() + `"...`
 		}
 		key, _ := strconv.Unquote(quoted)
-		out.WriteString(strconv.Quote(redact.Key(key)))
+		out.WriteString(strconv.Quote(logging.ShortKey(key)))
 		text = text[start+len(quoted):]
 	}
 }

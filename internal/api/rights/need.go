@@ -6,9 +6,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/internal/api/consumerkeys"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
-	"github.com/ledgerkv/ledgerkv/internal/base/redact"
+	"github.com/ledgerkv/ledgerkv/internal/api/streams/consumerkeys"
+	"github.com/ledgerkv/ledgerkv/internal/base/logging"
 	"github.com/ledgerkv/ledgerkv/kv/access"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -135,7 +135,8 @@ func RedactKeys(message string, needs []Need) string {
 	for i := range needs {
 		for _, key := range [...][]byte{needs[i].from, needs[i].to} {
 			if !needs[i].stream && len(key) > 0 {
-				message = strings.ReplaceAll(message, fmt.Sprintf("%.256q", key), fmt.Sprintf("%.256q", redact.Key(key)))
+				short := logging.ShortKey(key)
+				message = strings.ReplaceAll(message, fmt.Sprintf("%.256q", key), fmt.Sprintf("%.256q", short))
 			}
 		}
 	}

@@ -12,8 +12,8 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/api/session"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
+	"github.com/ledgerkv/ledgerkv/internal/base/logging"
 	"github.com/ledgerkv/ledgerkv/internal/base/lookup"
-	"github.com/ledgerkv/ledgerkv/internal/base/redact"
 	"github.com/ledgerkv/ledgerkv/internal/base/wire"
 )
 
@@ -47,7 +47,7 @@ type ConnOptions struct {
 // Format implements [fmt.Formatter]. It hides Token.
 func (o ConnOptions) Format(state fmt.State, _ rune) {
 	type fields ConnOptions
-	redact.Print(state, (*fields)(&o), &o.Token)
+	logging.Redact(state, (*fields)(&o), &o.Token)
 }
 
 func (o ConnOptions) withDefaults() ConnOptions {

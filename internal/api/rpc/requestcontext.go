@@ -3,7 +3,7 @@ package rpc
 import (
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/internal/api/budget"
+	"github.com/ledgerkv/ledgerkv/internal/api/limits/budget"
 )
 
 // answerMargin is the part of the client's timeout that is reserved for the answer, so that the

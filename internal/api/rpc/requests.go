@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/internal/api/budget"
+	"github.com/ledgerkv/ledgerkv/internal/api/limits/budget"
 	"github.com/ledgerkv/ledgerkv/internal/base/wire"
 )
 

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/ledgerkv/ledgerkv/internal/api/openbatch"
+	"github.com/ledgerkv/ledgerkv/internal/api/streams/openbatch"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 

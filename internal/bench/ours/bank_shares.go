@@ -10,7 +10,7 @@ import (
 	"runtime/pprof"
 	"sync"
 
-	"github.com/ledgerkv/ledgerkv/internal/bench/bank"
+	"github.com/ledgerkv/ledgerkv/internal/bench/workloads/bank"
 )
 
 // share is a step with only the callers of one replica. It is passed to other processes as JSON.

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/internal/bench/partitions"
+	"github.com/ledgerkv/ledgerkv/internal/bench/workloads/partitions"
 	"github.com/ledgerkv/ledgerkv/kv"
 )
 

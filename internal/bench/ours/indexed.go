@@ -3,7 +3,7 @@ package ours
 import (
 	"context"
 
-	"github.com/ledgerkv/ledgerkv/internal/bench/indexed"
+	"github.com/ledgerkv/ledgerkv/internal/bench/workloads/indexed"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/table"
 )

@@ -3,8 +3,8 @@ package ours
 import (
 	"context"
 
-	"github.com/ledgerkv/ledgerkv/internal/bench/indexed"
 	"github.com/ledgerkv/ledgerkv/internal/bench/load"
+	"github.com/ledgerkv/ledgerkv/internal/bench/workloads/indexed"
 	"github.com/ledgerkv/ledgerkv/kv"
 )
 

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/internal/bench/partitions"
+	"github.com/ledgerkv/ledgerkv/internal/bench/workloads/partitions"
 	"github.com/ledgerkv/ledgerkv/kv"
 )
 

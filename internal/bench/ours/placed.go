@@ -10,7 +10,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/internal/bench/load"
-	"github.com/ledgerkv/ledgerkv/internal/bench/placed"
+	"github.com/ledgerkv/ledgerkv/internal/bench/workloads/placed"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/stream"
 )

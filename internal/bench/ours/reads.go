@@ -4,7 +4,7 @@ import (
 	"context"
 	"iter"
 
-	"github.com/ledgerkv/ledgerkv/internal/bench/indexed"
+	"github.com/ledgerkv/ledgerkv/internal/bench/workloads/indexed"
 	"github.com/ledgerkv/ledgerkv/kv"
 )
 

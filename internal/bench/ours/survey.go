@@ -13,7 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/internal/bench/survey"
+	"github.com/ledgerkv/ledgerkv/internal/bench/workloads/survey"
 	"github.com/ledgerkv/ledgerkv/kv"
 )
 

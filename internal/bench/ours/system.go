@@ -10,13 +10,13 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/ledgerkv/ledgerkv/internal/bench/bank"
 	"github.com/ledgerkv/ledgerkv/internal/bench/delay"
-	"github.com/ledgerkv/ledgerkv/internal/bench/indexed"
 	"github.com/ledgerkv/ledgerkv/internal/bench/load"
-	"github.com/ledgerkv/ledgerkv/internal/bench/partitions"
-	"github.com/ledgerkv/ledgerkv/internal/bench/placed"
-	"github.com/ledgerkv/ledgerkv/internal/bench/workqueue"
+	"github.com/ledgerkv/ledgerkv/internal/bench/workloads/bank"
+	"github.com/ledgerkv/ledgerkv/internal/bench/workloads/indexed"
+	"github.com/ledgerkv/ledgerkv/internal/bench/workloads/partitions"
+	"github.com/ledgerkv/ledgerkv/internal/bench/workloads/placed"
+	"github.com/ledgerkv/ledgerkv/internal/bench/workloads/workqueue"
 	"github.com/ledgerkv/ledgerkv/internal/benchclient"
 	"github.com/ledgerkv/ledgerkv/kv"
 )

@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 
 	"github.com/ledgerkv/ledgerkv/internal/bench/load"
-	"github.com/ledgerkv/ledgerkv/internal/bench/placed"
+	"github.com/ledgerkv/ledgerkv/internal/bench/workloads/placed"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/node"
 )

@@ -7,9 +7,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/internal/bench/bank"
 	"github.com/ledgerkv/ledgerkv/internal/bench/load"
 	"github.com/ledgerkv/ledgerkv/internal/bench/report"
+	"github.com/ledgerkv/ledgerkv/internal/bench/workloads/bank"
 )
 
 // postgres is a system of bench/embedded.

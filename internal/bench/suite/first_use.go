@@ -13,9 +13,9 @@ import (
 	"slices"
 	"syscall"
 
-	"github.com/ledgerkv/ledgerkv/internal/bench/indexed"
 	"github.com/ledgerkv/ledgerkv/internal/bench/load"
 	"github.com/ledgerkv/ledgerkv/internal/bench/report"
+	"github.com/ledgerkv/ledgerkv/internal/bench/workloads/indexed"
 )
 
 const firstUse = "first-use"

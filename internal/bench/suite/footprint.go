@@ -9,7 +9,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/bench/load"
 	"github.com/ledgerkv/ledgerkv/internal/bench/report"
-	"github.com/ledgerkv/ledgerkv/internal/bench/workqueue"
+	"github.com/ledgerkv/ledgerkv/internal/bench/workloads/workqueue"
 )
 
 const (

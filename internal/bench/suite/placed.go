@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/bench/load"
-	"github.com/ledgerkv/ledgerkv/internal/bench/placed"
 	"github.com/ledgerkv/ledgerkv/internal/bench/report"
+	"github.com/ledgerkv/ledgerkv/internal/bench/workloads/placed"
 )
 
 const (

@@ -6,11 +6,11 @@ import (
 	"strings"
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/internal/bench/indexed"
 	"github.com/ledgerkv/ledgerkv/internal/bench/load"
-	"github.com/ledgerkv/ledgerkv/internal/bench/placed"
 	"github.com/ledgerkv/ledgerkv/internal/bench/report"
-	"github.com/ledgerkv/ledgerkv/internal/bench/workqueue"
+	"github.com/ledgerkv/ledgerkv/internal/bench/workloads/indexed"
+	"github.com/ledgerkv/ledgerkv/internal/bench/workloads/placed"
+	"github.com/ledgerkv/ledgerkv/internal/bench/workloads/workqueue"
 )
 
 // plan returns a round's cells, ordered by workload, then shape, then system. Each round starts

@@ -11,7 +11,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/bench/load"
 	"github.com/ledgerkv/ledgerkv/internal/bench/report"
-	"github.com/ledgerkv/ledgerkv/internal/bench/survey"
+	"github.com/ledgerkv/ledgerkv/internal/bench/workloads/survey"
 )
 
 var surveyFigures = map[survey.Path]report.Figure{

@@ -6,9 +6,9 @@ import (
 	"math/rand/v2"
 	"slices"
 
-	"github.com/ledgerkv/ledgerkv/internal/bench/indexed"
 	"github.com/ledgerkv/ledgerkv/internal/bench/load"
 	"github.com/ledgerkv/ledgerkv/internal/bench/report"
+	"github.com/ledgerkv/ledgerkv/internal/bench/workloads/indexed"
 )
 
 // The workloads that only read the table of the workload "indexed".

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/internal/bench/indexed"
 	"github.com/ledgerkv/ledgerkv/internal/bench/load"
 	"github.com/ledgerkv/ledgerkv/internal/bench/report"
+	"github.com/ledgerkv/ledgerkv/internal/bench/workloads/indexed"
 )
 
 // routedStep is one of readSteps, done in a way that only an indexed.Routed has. Its peer is the plain step.

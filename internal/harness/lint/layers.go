@@ -10,6 +10,7 @@ import (
 var (
 	storage = []string{"ledger", "snapshot", "statemachine", "vfs", "secure"}
 	engines = []string{"statemachine/btree", "statemachine/pebble"}
+	store   = []string{"internal/store", "internal/offline", "kv/internal/commitlog", "kv/internal/leaderwait"}
 	remote  = []string{"internal/api", "internal/table", "client", "kv/model", "kv/coord", "kv/mirror", "kv/stream",
 		"kv/table", "kv/txn"}
 	// decoding is the one library that the core links: package secure reads text files.
@@ -37,11 +38,11 @@ func linkRule(from, to string) string {
 	case within(from, "internal/cluster") &&
 		within(to, "node", "internal/offline", "internal/api", "internal/table", "kv"):
 		return "internal/cluster is below the node"
-	case within(from, "internal/store", "internal/offline") && (to == "kv" || within(to, "internal/serve")):
+	case within(from, store...) && (to == "kv" || within(to, "internal/serve")):
 		return "internal/store and internal/offline are below kv and the request path"
 	case within(from, "internal/host") && to == "kv":
 		return "internal/host is below kv"
-	case within(to, "internal/host") && (isCore(from) || within(from, "internal/store", "internal/offline")):
+	case within(to, "internal/host") && (isCore(from) || within(from, store...)):
 		return "internal/host is above the node and the store"
 	case isCore(from) && !isCore(to) && !within(to, "internal"):
 		return "the core does not depend on the engines or the store"

@@ -6,15 +6,15 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/internal/api/retry"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
+	"github.com/ledgerkv/ledgerkv/internal/api/rpc/retry"
 	"github.com/ledgerkv/ledgerkv/internal/harness/sim/check"
 	"github.com/ledgerkv/ledgerkv/internal/store/errcode"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
 // client is a simulated client that runs one operation at a time. Like package client, it retries
-// by the rules of internal/api/retry.
+// by the rules of internal/api/rpc/retry.
 type client struct {
 	world  *World
 	number int

@@ -8,7 +8,7 @@
 //   - the disk (internal/base/disk) can lose power, fail, fill up, and lose or damage data;
 //   - the network (node/transport, with manual delivery) can delay, lose, repeat and hold frames;
 //   - the clocks run at different speeds and can jump;
-//   - the clients retry by the same code as package client (internal/api/retry).
+//   - the clients retry by the same code as package client (internal/api/rpc/retry).
 //
 // The command is internal/harness/sim/cmd/sim. docs/internals/simulator.md says how to use it, and
 // docs/internals/testing.md how to add a fault or a check.

@@ -7,7 +7,7 @@ import (
 	"sort"
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/internal/api/retry"
+	"github.com/ledgerkv/ledgerkv/internal/api/rpc/retry"
 	"github.com/ledgerkv/ledgerkv/internal/harness/sim/check"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv/model"

@@ -7,8 +7,8 @@ import (
 	"io"
 	"slices"
 
-	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
-	"github.com/ledgerkv/ledgerkv/internal/api/retry"
+	"github.com/ledgerkv/ledgerkv/internal/api/limits/kvlimit"
+	"github.com/ledgerkv/ledgerkv/internal/api/rpc/retry"
 	"github.com/ledgerkv/ledgerkv/internal/api/session"
 	"github.com/ledgerkv/ledgerkv/internal/harness/sim/check"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/internal/api/revisions"
+	"github.com/ledgerkv/ledgerkv/internal/api/backup/revisions"
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
 	"github.com/ledgerkv/ledgerkv/internal/base/spool"
 	"github.com/ledgerkv/ledgerkv/internal/offline/rebuild"

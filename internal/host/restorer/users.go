@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
+	"github.com/ledgerkv/ledgerkv/internal/api/limits/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/base/spool"
 	"github.com/ledgerkv/ledgerkv/internal/offline/replay"
 	"github.com/ledgerkv/ledgerkv/kv/access"

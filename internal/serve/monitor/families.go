@@ -4,9 +4,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/internal/api/budget"
+	"github.com/ledgerkv/ledgerkv/internal/api/limits/budget"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
-	"github.com/ledgerkv/ledgerkv/internal/base/logqueue"
+	"github.com/ledgerkv/ledgerkv/internal/base/logging"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/raft"
@@ -25,7 +25,7 @@ var families = []family{
 			"until the stall lasts longer than that loop's or callback's timeout. While a storage engine "+
 			"waits for disk space, loops that do I/O report 0.", stalledLoops),
 	ofNode("log_lines_dropped_total", "Diagnostic log lines dropped because the output was too slow or failed.",
-		func(*Monitor) float64 { return float64(logqueue.Dropped()) }),
+		func(*Monitor) float64 { return float64(logging.Dropped()) }),
 	ofNode("node_admitted",
 		"1 once the node may take part in groups. Each initial member of a new cluster reports 0 "+
 			"until all other initial members have accepted it. A node that joins an existing cluster "+

@@ -8,8 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/internal/api/budget"
-	"github.com/ledgerkv/ledgerkv/internal/api/inspect"
+	"github.com/ledgerkv/ledgerkv/internal/api/limits/budget"
+	"github.com/ledgerkv/ledgerkv/internal/api/scan/inspect"
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/node"

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/ledgerkv/ledgerkv/internal/base/redact"
+	"github.com/ledgerkv/ledgerkv/internal/base/logging"
 	"github.com/ledgerkv/ledgerkv/kv/access"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -148,7 +148,7 @@ func (o *Observer) showKeys(e *Effects) {
 // show returns a key as the logs show it.
 func (o *Observer) show(key string, limit int) string {
 	if !o.FullKeys() {
-		key = redact.Key(key)
+		key = logging.ShortKey(key)
 	}
 	return escape(key, limit)
 }

@@ -7,7 +7,7 @@ import (
 	"path"
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/internal/api/inspect"
+	"github.com/ledgerkv/ledgerkv/internal/api/scan/inspect"
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"

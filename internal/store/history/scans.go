@@ -4,7 +4,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/internal/api/paging"
+	"github.com/ledgerkv/ledgerkv/internal/api/scan/paging"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )

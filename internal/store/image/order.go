@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"fmt"
 
-	"github.com/ledgerkv/ledgerkv/internal/base/redact"
+	"github.com/ledgerkv/ledgerkv/internal/base/logging"
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 
@@ -30,7 +30,7 @@ func (o *order) check(ev *statemachine.Event) (fresh bool, err error) {
 	}
 	if compared < 0 {
 		return false, fmt.Errorf("key %q comes after key %q, expected ascending keys",
-			redact.Key(ev.Item.Key), redact.Key(o.key))
+			logging.ShortKey(ev.Item.Key), logging.ShortKey(o.key))
 	}
 	fresh = compared > 0
 	if ev.Item.Mod == 0 || ev.Item.Mod > o.head.Revision {
@@ -63,7 +63,8 @@ func (o *order) lineage(ev *statemachine.Event, fresh bool) error {
 	item := &ev.Item
 	if ev.Deleted {
 		if fresh || o.last.deleted {
-			return fmt.Errorf("key %q is deleted at revision %d, but does not exist", redact.Key(item.Key), item.Mod)
+			return fmt.Errorf("key %q is deleted at revision %d, but does not exist",
+				logging.ShortKey(item.Key), item.Mod)
 		}
 		return nil
 	}

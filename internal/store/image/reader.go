@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/ledgerkv/ledgerkv/internal/base/redact"
+	"github.com/ledgerkv/ledgerkv/internal/base/logging"
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 
@@ -173,7 +173,7 @@ func (r *Reader) takeLong(n uint32) ([]byte, error) {
 
 func (r *Reader) readKey() error {
 	if r.bare {
-		return r.corrupt("key %q has no version", redact.Key(r.key))
+		return r.corrupt("key %q has no version", logging.ShortKey(r.key))
 	}
 	if r.attributes > 0 {
 		return r.corrupt("a key after an attribute")
@@ -187,7 +187,7 @@ func (r *Reader) readKey() error {
 		return err
 	}
 	if r.keyed && string(key) == string(r.key) {
-		return r.corrupt("key %q comes twice", redact.Key(key))
+		return r.corrupt("key %q comes twice", logging.ShortKey(key))
 	}
 	r.key = append(r.key[:0], key...)
 	r.keyed, r.bare = true, true
@@ -228,7 +228,7 @@ func (r *Reader) readVersion(ev *statemachine.Event, deleted bool) error {
 // readAttribute reads an attribute and passes it to the callback, if there is one.
 func (r *Reader) readAttribute() error {
 	if r.bare {
-		return r.corrupt("key %q has no version", redact.Key(r.key))
+		return r.corrupt("key %q has no version", logging.ShortKey(r.key))
 	}
 	b, err := r.take(attributeBytes)
 	if err != nil {
@@ -256,7 +256,7 @@ func (r *Reader) readAttribute() error {
 // readEnd checks the trailer and that nothing follows it. It returns io.EOF on success.
 func (r *Reader) readEnd() error {
 	if r.bare {
-		return r.corrupt("key %q has no version", redact.Key(r.key))
+		return r.corrupt("key %q has no version", logging.ShortKey(r.key))
 	}
 	b, err := r.take(trailerBytes)
 	if err != nil {

@@ -4,8 +4,7 @@ import (
 	"encoding/binary"
 	"slices"
 
-	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
-	"github.com/ledgerkv/ledgerkv/internal/api/leaseargs"
+	"github.com/ledgerkv/ledgerkv/internal/api/limits/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/api/session"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -51,7 +50,7 @@ func (r *cursor) leaseCommand(c *command) {
 	if c.kind == commandGrant {
 		c.number = binary.LittleEndian.Uint64(h[16:])
 		ttl := milliseconds(min(c.number, uint64(model.MaxLeaseTTL/1e6)+1))
-		if err := leaseargs.ValidateTTL(ttl); err != nil && r.Err == nil {
+		if err := session.ValidateTTL(ttl); err != nil && r.Err == nil {
 			r.Err = err
 		}
 	}

@@ -19,7 +19,7 @@ func appendNumbers(dst []byte, kind uint8, numbers ...uint64) []byte {
 }
 
 // AppendGrant appends the log entry that grants a lease to dst.
-// REQUIRES: id is not 0, and leaseargs.ValidateTTL(ttl) returns nil.
+// REQUIRES: id is not 0, and session.ValidateTTL(ttl) returns nil.
 func AppendGrant(dst []byte, id model.LeaseID, ttl time.Duration) []byte {
 	return appendNumbers(dst, commandGrant, uint64(id), uint64(ttl/time.Millisecond))
 }

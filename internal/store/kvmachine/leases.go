@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/internal/api/leaseargs"
+	"github.com/ledgerkv/ledgerkv/internal/api/session"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
@@ -285,7 +285,7 @@ func (m *Machine) LeaseStatus(id model.LeaseID) (model.LeaseStatus, error) {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
 	if l == nil || l.ended { // If it has ended meanwhile, the keys may be those of a new lease with its ID.
-		return model.LeaseStatus{}, leaseargs.NotFound(id)
+		return model.LeaseStatus{}, session.LeaseNotFound(id)
 	}
 	status := t.status(l)
 	status.Keys = keys
@@ -301,7 +301,7 @@ func LeaseSummary(m *Machine, id model.LeaseID) (status model.LeaseStatus, keys,
 	}
 	l := m.leases.byID[id]
 	if l == nil {
-		return status, 0, 0, leaseargs.NotFound(id)
+		return status, 0, 0, session.LeaseNotFound(id)
 	}
 	return m.leases.status(l), l.keys, l.keyBytes, nil
 }

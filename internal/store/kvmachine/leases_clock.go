@@ -3,7 +3,7 @@ package kvmachine
 import (
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
+	"github.com/ledgerkv/ledgerkv/internal/api/limits/kvlimit"
 	"github.com/ledgerkv/ledgerkv/node"
 )
 

@@ -6,8 +6,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
-	"github.com/ledgerkv/ledgerkv/internal/api/leaseargs"
+	"github.com/ledgerkv/ledgerkv/internal/api/limits/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/api/session"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/statemachine"
@@ -67,7 +66,7 @@ func (s *applier) leaseCommand(c *command) (data any, err error) {
 	case commandRevoke:
 		l := t.byID[c.lease]
 		if l == nil {
-			return leaseargs.NotFound(c.lease), nil
+			return session.LeaseNotFound(c.lease), nil
 		}
 		return nil, s.end(l)
 	case commandClock:
@@ -127,7 +126,7 @@ func (s *applier) refuseLeases(ops ...model.Op) (refusal, err error) {
 		}
 		l := s.leases.byID[ops[i].Lease]
 		if l == nil {
-			return leaseargs.NotFound(ops[i].Lease), nil
+			return session.LeaseNotFound(ops[i].Lease), nil
 		}
 		more := len(ops)
 		if l.keys+more > kvlimit.MaxLeaseKeys && s.format >= FormatExactLeases {

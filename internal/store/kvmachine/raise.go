@@ -5,7 +5,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/internal/api/revisions"
+	"github.com/ledgerkv/ledgerkv/internal/api/backup/revisions"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )

@@ -11,7 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
+	"github.com/ledgerkv/ledgerkv/internal/api/limits/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/harness/enginetest"
 	"github.com/ledgerkv/ledgerkv/internal/store/image"
 	"github.com/ledgerkv/ledgerkv/internal/store/streamindex"

@@ -10,7 +10,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/internal/api/paging"
+	"github.com/ledgerkv/ledgerkv/internal/api/scan/paging"
 	"github.com/ledgerkv/ledgerkv/internal/table/tablecatalog"
 	"github.com/ledgerkv/ledgerkv/internal/table/tablekey"
 	"github.com/ledgerkv/ledgerkv/kv/model"

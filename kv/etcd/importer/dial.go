@@ -22,7 +22,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/clock"
-	"github.com/ledgerkv/ledgerkv/internal/base/redact"
+	"github.com/ledgerkv/ledgerkv/internal/base/logging"
 )
 
 // DialOptions configure the connection to an etcd cluster.
@@ -44,7 +44,7 @@ type DialOptions struct {
 // Format implements [fmt.Formatter]. It hides Password.
 func (o DialOptions) Format(state fmt.State, _ rune) {
 	type fields DialOptions
-	redact.Print(state, (*fields)(&o), &o.Password)
+	logging.Redact(state, (*fields)(&o), &o.Password)
 }
 
 // Etcd is a read-only connection to a running etcd cluster. It is safe for concurrent use.

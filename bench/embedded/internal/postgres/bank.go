@@ -6,8 +6,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/ledgerkv/ledgerkv/internal/bench/bank"
 	"github.com/ledgerkv/ledgerkv/internal/bench/load"
+	"github.com/ledgerkv/ledgerkv/internal/bench/workloads/bank"
 )
 
 var _ bank.Bank = (*cluster)(nil)

@@ -8,8 +8,8 @@ import (
 	"path/filepath"
 	"strconv"
 
-	"github.com/ledgerkv/ledgerkv/internal/bench/bank"
 	"github.com/ledgerkv/ledgerkv/internal/bench/load"
+	"github.com/ledgerkv/ledgerkv/internal/bench/workloads/bank"
 )
 
 // Debian is where Debian's packages install PostgreSQL.

@@ -9,10 +9,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/ledgerkv/ledgerkv/internal/bench/bank"
 	"github.com/ledgerkv/ledgerkv/internal/bench/load"
 	"github.com/ledgerkv/ledgerkv/internal/bench/ours"
 	"github.com/ledgerkv/ledgerkv/internal/bench/suite"
+	"github.com/ledgerkv/ledgerkv/internal/bench/workloads/bank"
 )
 
 // TestMain lets the test's program be started again for LedgerKV's followers.

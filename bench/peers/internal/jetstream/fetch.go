@@ -7,7 +7,7 @@ import (
 
 	api "github.com/nats-io/nats.go/jetstream"
 
-	"github.com/ledgerkv/ledgerkv/internal/bench/partitions"
+	"github.com/ledgerkv/ledgerkv/internal/bench/workloads/partitions"
 )
 
 // pullMessages is the client's limit for messages of 1 KiB. It pulls again when half of that is left, so each

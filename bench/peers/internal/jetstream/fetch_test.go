@@ -6,7 +6,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/internal/bench/load"
-	"github.com/ledgerkv/ledgerkv/internal/bench/partitions"
+	"github.com/ledgerkv/ledgerkv/internal/bench/workloads/partitions"
 )
 
 func TestMessagesAreDeliveredOnlyDuringAFetch(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 
 	api "github.com/nats-io/nats.go/jetstream"
 
-	"github.com/ledgerkv/ledgerkv/internal/bench/partitions"
+	"github.com/ledgerkv/ledgerkv/internal/bench/workloads/partitions"
 )
 
 const topicName = "topic"

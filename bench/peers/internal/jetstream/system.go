@@ -7,8 +7,8 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/bench/peers/internal/trio"
 	"github.com/ledgerkv/ledgerkv/internal/bench/load"
-	"github.com/ledgerkv/ledgerkv/internal/bench/partitions"
-	"github.com/ledgerkv/ledgerkv/internal/bench/workqueue"
+	"github.com/ledgerkv/ledgerkv/internal/bench/workloads/partitions"
+	"github.com/ledgerkv/ledgerkv/internal/bench/workloads/workqueue"
 )
 
 // System is NATS JetStream as a load.System and load.NodeServer.

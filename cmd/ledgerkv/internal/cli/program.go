@@ -14,8 +14,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
-	"github.com/ledgerkv/ledgerkv/internal/base/redact"
+	"github.com/ledgerkv/ledgerkv/internal/api/limits/kvlimit"
+	"github.com/ledgerkv/ledgerkv/internal/base/logging"
 )
 
 // The exit statuses.
@@ -200,10 +200,10 @@ func withoutLongArgs(message string, args []string) string {
 	if !slices.ContainsFunc(args, func(arg string) bool { return len(arg) > kvlimit.MaxKeyBytes }) {
 		return message
 	}
-	words := strings.Split(redact.Shorten(message), " ")
+	words := strings.Split(logging.Shorten(message), " ")
 	for i, word := range words {
 		if len(word) > kvlimit.MaxKeyBytes {
-			words[i] = redact.Brief(word)
+			words[i] = logging.Brief(word)
 		}
 	}
 	return strings.Join(words, " ")

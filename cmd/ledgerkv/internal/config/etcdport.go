@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"net"
 
-	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
+	"github.com/ledgerkv/ledgerkv/internal/api/limits/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 )
 

@@ -17,7 +17,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
-	"github.com/ledgerkv/ledgerkv/internal/base/redact"
+	"github.com/ledgerkv/ledgerkv/internal/base/logging"
 	"github.com/ledgerkv/ledgerkv/internal/base/text"
 	"github.com/ledgerkv/ledgerkv/internal/base/textfile"
 	"github.com/ledgerkv/ledgerkv/kv/stream"
@@ -70,7 +70,7 @@ type Flags struct {
 // Format implements [fmt.Formatter]. It hides the token.
 func (c Flags) Format(state fmt.State, _ rune) {
 	type fields Flags
-	redact.Print(state, (*fields)(&c), &c.token)
+	logging.Redact(state, (*fields)(&c), &c.token)
 }
 
 // Define declares the flags. group is the default of --group, or "" for all groups.

@@ -11,8 +11,8 @@ import (
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/input"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/output"
 	"github.com/ledgerkv/ledgerkv/internal/api/backup"
-	"github.com/ledgerkv/ledgerkv/internal/api/consumerkeys"
-	"github.com/ledgerkv/ledgerkv/internal/base/redact"
+	"github.com/ledgerkv/ledgerkv/internal/api/streams/consumerkeys"
+	"github.com/ledgerkv/ledgerkv/internal/base/logging"
 	"github.com/ledgerkv/ledgerkv/internal/base/text"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -278,4 +278,4 @@ func printSwap(call *cli.Call, out output.Format, r client.SwapResult) error {
 }
 
 // briefKey returns a key for an error message.
-func briefKey[T string | []byte](key T) string { return text.OnLine([]byte(redact.Brief(key))) }
+func briefKey[T string | []byte](key T) string { return text.OnLine([]byte(logging.Brief(key))) }

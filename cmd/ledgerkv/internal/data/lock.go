@@ -13,7 +13,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/connect"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/output"
-	"github.com/ledgerkv/ledgerkv/internal/api/leaseargs"
+	"github.com/ledgerkv/ledgerkv/internal/api/session"
 	"github.com/ledgerkv/ledgerkv/internal/base/text"
 	"github.com/ledgerkv/ledgerkv/kv/coord"
 )
@@ -59,7 +59,7 @@ has seen.`,
 				if err := text.Hidden(call.Args[0]); err != nil {
 					return cli.Misuse("NAME: %w", err)
 				}
-				if err := leaseargs.ValidateTTL(*ttl); err != nil {
+				if err := session.ValidateTTL(*ttl); err != nil {
 					return err
 				}
 				c, limited, cancel, err := conn.Open(ctx)

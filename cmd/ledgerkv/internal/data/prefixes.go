@@ -13,8 +13,8 @@ import (
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/connect"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/output"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/units"
-	"github.com/ledgerkv/ledgerkv/internal/api/inspect"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
+	"github.com/ledgerkv/ledgerkv/internal/api/scan/inspect"
 	"github.com/ledgerkv/ledgerkv/internal/base/text"
 )
 

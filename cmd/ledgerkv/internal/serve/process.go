@@ -18,7 +18,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/config"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/output"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/tracing"
-	"github.com/ledgerkv/ledgerkv/internal/base/logqueue"
+	"github.com/ledgerkv/ledgerkv/internal/base/logging"
 	"github.com/ledgerkv/ledgerkv/internal/base/memlimit"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -42,7 +42,7 @@ func serve(ctx context.Context, end context.CancelCauseFunc, dir, version string
 	}
 	level := new(slog.LevelVar)
 	level.Set(initial)
-	log, flushLog := logqueue.Wrap(slog.New(newLogHandler(call.Err, c, level)).With("node", c.ID))
+	log, flushLog := logging.Queued(slog.New(newLogHandler(call.Err, c, level)).With("node", c.ID))
 	defer flushLog()
 	defer func() { err = logFailure(log, c, err) }()
 	setProcessLog(log)

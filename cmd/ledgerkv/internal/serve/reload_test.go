@@ -8,7 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/ledgerkv/ledgerkv/internal/base/logqueue"
+	"github.com/ledgerkv/ledgerkv/internal/base/logging"
 )
 
 func TestAReloadThatLowersTheLogLevelIsLogged(t *testing.T) {
@@ -17,7 +17,7 @@ func TestAReloadThatLowersTheLogLevelIsLogged(t *testing.T) {
 		var out strings.Builder
 		var level slog.LevelVar
 		level.Set(slog.LevelWarn)
-		log, flush := logqueue.Wrap(slog.New(slog.NewTextHandler(&out, &slog.HandlerOptions{Level: &level})))
+		log, flush := logging.Queued(slog.New(slog.NewTextHandler(&out, &slog.HandlerOptions{Level: &level})))
 		log.Info("suppressed")
 		flush()
 		level.Set(slog.LevelInfo)

@@ -16,11 +16,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/internal/api/budget"
+	"github.com/ledgerkv/ledgerkv/internal/api/limits/budget"
 	"github.com/ledgerkv/ledgerkv/internal/api/rights"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/serve/service"
-	"github.com/ledgerkv/ledgerkv/internal/serve/site"
 	"github.com/ledgerkv/ledgerkv/internal/serve/web"
 	"github.com/ledgerkv/ledgerkv/internal/store/errcode"
 	"github.com/ledgerkv/ledgerkv/kv"
@@ -51,7 +50,7 @@ type Options struct {
 	// Cluster and Node are the names to show.
 	Cluster, Node string
 	// Hosts are the node's own host names.
-	Hosts site.Hosts
+	Hosts web.Hosts
 	// Data is false if the caller passes on only the sign-in and the sign-out, for the cluster page.
 	Data bool
 	// NeedsIdentity refuses anonymous viewers even while there are no users.

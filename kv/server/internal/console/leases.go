@@ -3,7 +3,7 @@ package console
 import (
 	"context"
 
-	"github.com/ledgerkv/ledgerkv/internal/api/leaseargs"
+	"github.com/ledgerkv/ledgerkv/internal/api/session"
 	"github.com/ledgerkv/ledgerkv/internal/serve/service"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv"
@@ -39,7 +39,7 @@ type leasePage struct {
 func (v *visit) lease() (any, error) {
 	v.chooseStore()
 	id := kv.LeaseID(v.number("id"))
-	r := service.Request{Op: service.OpInspectLease, Lease: id, Invalid: leaseargs.Validate(id)}
+	r := service.Request{Op: service.OpInspectLease, Lease: id, Invalid: session.ValidateLease(id)}
 	return read(v, r, func(ctx context.Context, r *service.Request, g service.Group) (*leasePage, error) {
 		// The store would wait for a leader.
 		if err := v.c.Service.WaitForReadLevel(ctx, r, g, kv.Linearizable); err != nil {

@@ -26,10 +26,10 @@ type sessions struct {
 	cookie string
 
 	mu   sync.Mutex
-	byID map[[sha256.Size]byte]session
+	byID map[[sha256.Size]byte]signIn
 }
 
-type session struct {
+type signIn struct {
 	user    string
 	who     rpc.Credentials
 	expires time.Time
@@ -37,7 +37,7 @@ type session struct {
 
 func newSessions(cluster, node string) *sessions {
 	hash := sha256.Sum256([]byte(cluster + "/" + node))
-	return &sessions{cookie: fmt.Sprintf("ledgerkv-admin-%x", hash[:4]), byID: map[[sha256.Size]byte]session{}}
+	return &sessions{cookie: fmt.Sprintf("ledgerkv-admin-%x", hash[:4]), byID: map[[sha256.Size]byte]signIn{}}
 }
 
 // idOf returns the hash of a request's cookie.
@@ -64,14 +64,14 @@ func (s *sessions) start(w http.ResponseWriter, r *http.Request, user string, wh
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.byID, s.idOf(r))
-	maps.DeleteFunc(s.byID, func(_ [sha256.Size]byte, x session) bool { return !now.Before(x.expires) })
-	s.evictOldest(maxUserSessions, func(x session) bool { return x.user == user })
-	s.evictOldest(maxSessions, func(session) bool { return true })
-	s.byID[sha256.Sum256([]byte(value))] = session{user, who, now.Add(sessionLifetime)}
+	maps.DeleteFunc(s.byID, func(_ [sha256.Size]byte, x signIn) bool { return !now.Before(x.expires) })
+	s.evictOldest(maxUserSessions, func(x signIn) bool { return x.user == user })
+	s.evictOldest(maxSessions, func(signIn) bool { return true })
+	s.byID[sha256.Sum256([]byte(value))] = signIn{user, who, now.Add(sessionLifetime)}
 }
 
 // evictOldest ends the oldest of the matching sessions if there are limit of them. REQUIRES: mu.
-func (s *sessions) evictOldest(limit int, matches func(session) bool) {
+func (s *sessions) evictOldest(limit int, matches func(signIn) bool) {
 	var oldest [sha256.Size]byte
 	n := 0
 	for id, x := range s.byID {

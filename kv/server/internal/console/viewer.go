@@ -6,12 +6,12 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/ledgerkv/ledgerkv/internal/api/budget"
+	"github.com/ledgerkv/ledgerkv/internal/api/limits/budget"
 	"github.com/ledgerkv/ledgerkv/internal/api/rights"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/serve/monitor"
 	"github.com/ledgerkv/ledgerkv/internal/serve/service"
-	"github.com/ledgerkv/ledgerkv/internal/serve/site"
+	"github.com/ledgerkv/ledgerkv/internal/serve/web"
 	"github.com/ledgerkv/ledgerkv/internal/store/errcode"
 )
 
@@ -20,7 +20,7 @@ const maxFormBytes = 128 << 10
 
 // checkSite refuses cross-site requests, except for following a link.
 func checkSite(r *http.Request) error {
-	if site.Foreign(r) {
+	if web.FromOtherSite(r) {
 		return rights.Denied("the console does not serve requests from other sites")
 	}
 	return nil

@@ -3,8 +3,8 @@ package workers
 import (
 	"slices"
 
-	"github.com/ledgerkv/ledgerkv/internal/api/consumerkeys"
-	"github.com/ledgerkv/ledgerkv/internal/api/tickmark"
+	"github.com/ledgerkv/ledgerkv/internal/api/streams/consumerkeys"
+	"github.com/ledgerkv/ledgerkv/kv/internal/tickmark"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 

@@ -3,7 +3,7 @@ package workers
 import (
 	"sync/atomic"
 
-	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
+	"github.com/ledgerkv/ledgerkv/internal/api/limits/kvlimit"
 )
 
 // Under a memory limit, the schedulers of a process that hold messages share 1/heapShare of the live heap equally.

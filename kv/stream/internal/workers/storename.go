@@ -3,7 +3,7 @@ package workers
 import (
 	"context"
 
-	"github.com/ledgerkv/ledgerkv/internal/api/openbatch"
+	"github.com/ledgerkv/ledgerkv/internal/api/streams/openbatch"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 

@@ -1,2 +1,0 @@
-// Package redact keeps secrets, and keys that may be secrets, out of logs.
-package redact
