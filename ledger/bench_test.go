@@ -51,7 +51,7 @@ func BenchmarkAppendFlush(b *testing.B) {
 	for _, size := range []int{144, 1024} {
 		for _, batch := range []int{1, 16, 256} {
 			b.Run(fmt.Sprintf("body=%d/batch=%d", size, batch), func(b *testing.B) {
-				l, _ := benchLedger(b, DefaultSegmentSize)
+				l, _ := benchLedger(b, defaultSegmentSize)
 				wake, stop := provisionInBackground(b, l)
 				wake()
 				body := make([]byte, size)
@@ -90,7 +90,7 @@ func flushAll(b *testing.B, l *Ledger) {
 
 // BenchmarkAppend is encode + append into the tail alone, without the disk.
 func BenchmarkAppend(b *testing.B) {
-	l, _ := benchLedger(b, DefaultSegmentSize)
+	l, _ := benchLedger(b, defaultSegmentSize)
 	wake, stop := provisionInBackground(b, l)
 	body := make([]byte, 144)
 	sum := BodyChecksum(body)

@@ -462,7 +462,7 @@ func TestReset(t *testing.T) {
 		b := raft.Base{ID: raft.EntryID{Index: 1000, Term: 8}, Position: pos, Checksum: 0xabc, Format: 3, LogTime: 77, Configuration: testBoot}
 		reset, err := r.l.PrepareReset(b)
 		require.NoError(t, err)
-		require.Equal(t, b, reset.Base())
+		require.Equal(t, b, reset.base)
 		hs := raft.HardState{Term: 9, Vote: "n2"}
 		late, ok := r.l.Cut(&hs)
 		require.True(t, ok)
@@ -514,7 +514,7 @@ func TestResetIsRefusedOrDropped(t *testing.T) {
 	reset, err := r.l.PrepareReset(b)
 	require.NoError(t, err)
 	require.Error(t, r.l.CommitReset(reset, 1<<40))
-	r.l.DropReset(reset)
+	r.l.dropReset(reset)
 	r.provision()
 	entries, err := r.disk.List(testDir)
 	require.NoError(t, err)
@@ -578,7 +578,7 @@ func TestCreateTakesNoUsedDirectory(t *testing.T) {
 }
 
 func TestOptionsReportAllFaults(t *testing.T) {
-	err := Options{SegmentSize: 3, TailBytes: -1}.Validate()
+	err := Options{SegmentSize: 3, TailBytes: -1}.validate()
 	for _, want := range []string{"Dir", "Group", "Incarnation", "Node", "SegmentSize", "TailBytes"} {
 		require.ErrorContains(t, err, want)
 	}
@@ -588,7 +588,7 @@ func TestOptionsReportAllFaults(t *testing.T) {
 
 // TestSmallFootprint: a new group takes little of the disk, an idle one little memory.
 func TestSmallFootprint(t *testing.T) {
-	r := newRig(t, func(o *Options) { o.SegmentSize = DefaultSegmentSize; o.TailBytes = 0 })
+	r := newRig(t, func(o *Options) { o.SegmentSize = defaultSegmentSize; o.TailBytes = 0 })
 	r.provision()
 	require.LessOrEqual(t, r.disk.Used(), uint64(64<<10))
 	r.append(1, 20_000, 144)

@@ -23,9 +23,9 @@ const firstEpoch = 1
 // group file there would lose the replica's Raft vote.
 func Create(o Options, boot raft.Configuration) error {
 	if o.SegmentSize == 0 {
-		o.SegmentSize = DefaultSegmentSize
+		o.SegmentSize = defaultSegmentSize
 	}
-	if err := o.Validate(); err != nil {
+	if err := o.validate(); err != nil {
 		return err
 	}
 	if err := boot.Validate(); err != nil && len(boot.Members) > 0 {

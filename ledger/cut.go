@@ -17,9 +17,6 @@ type Write struct {
 	hard        *raft.HardState
 }
 
-// Tip returns the end of the log after the write.
-func (w *Write) Tip() Tip { return w.tip }
-
 // Cut collects all appends and truncations since the last Cut into one [Write] for the goroutine
 // that writes the log to disk. If hs is not nil, the Write also carries that Raft hard state. ok is
 // false if there is nothing to write. Pass the Writes to Ledger.Write in the order in which Cut

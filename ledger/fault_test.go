@@ -181,7 +181,7 @@ func TestDiskFullInline(t *testing.T) {
 	r.disk.SetCapacity(1)
 	w, ok := r.l.Cut(&raft.HardState{Term: 4})
 	require.True(t, ok)
-	require.Equal(t, r.l.Tip(), w.Tip())
+	require.Equal(t, r.l.Tip(), w.tip)
 	require.Greater(t, w.Bytes(), 60*3000)
 	err := r.l.Write(w)
 	var full *noSpaceError

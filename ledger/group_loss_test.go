@@ -14,7 +14,7 @@ func TestGroupSlotRecordsLostData(t *testing.T) {
 		{Term: 3, Vote: "n2", VoteFloor: raft.EntryID{Index: 9, Term: 2}},
 		{Term: 3, VotesLost: true},
 	} {
-		want := groupState{generation: 2, segmentSize: DefaultSegmentSize, hard: hard}
+		want := groupState{generation: 2, segmentSize: defaultSegmentSize, hard: hard}
 		slot := want.encode()
 		got, err := decodeGroupSlot(slot)
 		require.NoError(t, err)

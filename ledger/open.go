@@ -19,7 +19,7 @@ import (
 // on errors from the file system. The error wraps fs.ErrNotExist if no ledger has been created in
 // the directory; see [Create]. After an error that wraps ErrNoSpace, Open can be called again.
 func Open(o Options) (*Ledger, error) {
-	if err := o.Validate(); err != nil {
+	if err := o.validate(); err != nil {
 		return nil, err
 	}
 	o = o.withFS()

@@ -34,7 +34,7 @@ const (
 
 // Default options.
 const (
-	DefaultSegmentSize = 64 << 20
+	defaultSegmentSize = 64 << 20
 	DefaultChunkBytes  = 1 << 20
 	DefaultTailBytes   = 4 << 20
 )
@@ -130,8 +130,8 @@ type Progress interface {
 	Recovered(done, total uint64) error
 }
 
-// Validate checks the options, and returns one error that lists all problems, or nil.
-func (o Options) Validate() error {
+// validate checks the options, and returns one error that lists all problems, or nil.
+func (o Options) validate() error {
 	var errs []error
 	fault := func(format string, args ...any) { errs = append(errs, fmt.Errorf("ledger: options: "+format, args...)) }
 	if o.Dir == "" {

@@ -61,11 +61,6 @@ type Record struct {
 // End returns the position at which the record ends.
 func (r *Record) End() raft.Position { return r.Position + raft.Position(len(r.Raw)) }
 
-// Entry returns the record as a Raft entry, without copying the body.
-func (r *Record) Entry() raft.Entry {
-	return raft.Entry{ID: r.ID, Kind: r.Kind, Size: uint32(len(r.Raw)), Body: r.Body}
-}
-
 // Tip describes the end of a log, or the end of a prefix of a log.
 type Tip struct {
 	// ID identifies the last entry.

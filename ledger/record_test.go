@@ -44,7 +44,6 @@ func TestRecordBytes(t *testing.T) {
 	require.Equal(t, len(got), n)
 	r.Raw, r.Checksum = got, dec.Checksum
 	require.Equal(t, r, dec)
-	require.Equal(t, raft.Entry{ID: r.ID, Kind: r.Kind, Size: uint32(len(got)), Body: r.Body}, dec.Entry())
 	require.Equal(t, raft.Position(80+80), dec.End())
 }
 

@@ -66,7 +66,7 @@ type closedLog struct {
 // a read. Keep the ledger closed for as long as you use the Repair. Options.SegmentSize must be
 // set. BeginRepair reads the directory, and writes nothing.
 func BeginRepair(o Options, damage RepairOptions) (*Repair, error) {
-	if err := o.Validate(); err != nil {
+	if err := o.validate(); err != nil {
 		return nil, err
 	}
 	o = o.withFS()

@@ -15,9 +15,6 @@ type Reset struct {
 	baseEpoch   uint32
 }
 
-// Base describes the entry after which the new ledger begins.
-func (r *Reset) Base() raft.Base { return r.base }
-
 // PrepareReset durably creates an empty ledger that begins after entry b.ID. The old ledger stays
 // active until CommitReset, even after a crash. On a full disk, PrepareReset frees space by
 // deleting index files of the old ledger's segments. PrepareReset can be retried after an error
@@ -44,15 +41,14 @@ func (l *Ledger) PrepareReset(b raft.Base) (*Reset, error) {
 	if err := l.retryAfterFreeing(segments, func() error {
 		return makeLedger(l.opts, r.ledgerEpoch, r.baseEpoch, b)
 	}); err != nil {
-		l.DropReset(r)
+		l.dropReset(r)
 		return nil, fmt.Errorf("ledger: reset to %v: %w", b.ID, err)
 	}
 	return r, nil
 }
 
-// DropReset discards the empty ledger that [Ledger.PrepareReset] created. Call it if you will not
-// pass r to [Ledger.CommitReset]. It may be called from any goroutine.
-func (l *Ledger) DropReset(r *Reset) {
+// dropReset discards the empty ledger that [Ledger.PrepareReset] created. It may be called from any goroutine.
+func (l *Ledger) dropReset(r *Reset) {
 	l.removeOld(l.names.base(r.baseEpoch))
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -6,8 +6,8 @@ import (
 	"fmt"
 )
 
-// ErrMalformed means that the bytes are not a valid encoding. Test with errors.Is.
-var ErrMalformed = errors.New("raft: malformed encoding")
+// errMalformed means that the bytes are not a valid encoding.
+var errMalformed = errors.New("raft: malformed encoding")
 
 const (
 	configurationVersion = 1
@@ -66,7 +66,7 @@ func (m *Member) role() (bits byte) {
 }
 
 // DecodeConfiguration decodes the output of AppendConfiguration. For any other input, it returns an
-// error that wraps ErrMalformed. The result shares no memory with src.
+// error that wraps errMalformed. The result shares no memory with src.
 func DecodeConfiguration(src []byte) (Configuration, error) {
 	r := reader{rest: src}
 	version, flags := r.byte(), r.byte()
@@ -93,7 +93,7 @@ func DecodeConfiguration(src []byte) (Configuration, error) {
 		return Configuration{}, malformed("%d bytes follow the last member", len(r.rest))
 	}
 	if err := encodable(c); err != nil {
-		return Configuration{}, fmt.Errorf("%w: %w", ErrMalformed, err)
+		return Configuration{}, fmt.Errorf("%w: %w", errMalformed, err)
 	}
 	return c, nil
 }
@@ -112,7 +112,7 @@ func AppendTrim(dst []byte, keep Index) []byte {
 	return binary.LittleEndian.AppendUint64(dst, uint64(keep))
 }
 
-// DecodeTrim decodes the output of AppendTrim. Its errors wrap ErrMalformed.
+// DecodeTrim decodes the output of AppendTrim.
 func DecodeTrim(src []byte) (Index, error) {
 	if len(src) != trimBytes {
 		return 0, malformed("a trim has %d bytes, expected %d", len(src), trimBytes)
@@ -121,7 +121,7 @@ func DecodeTrim(src []byte) (Index, error) {
 }
 
 func malformed(format string, args ...any) error {
-	return fmt.Errorf("%w: %s", ErrMalformed, fmt.Sprintf(format, args...))
+	return fmt.Errorf("%w: %s", errMalformed, fmt.Sprintf(format, args...))
 }
 
 // reader decodes integers and strings from a slice. Past its end it returns zeros and sets short.

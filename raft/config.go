@@ -8,14 +8,14 @@ import (
 
 // The defaults of Config. docs/internals/safety.md ("Times") explains how they were chosen.
 const (
-	DefaultElectionTimeout     = 500 * time.Millisecond
+	defaultElectionTimeout     = 500 * time.Millisecond
 	DefaultHeartbeatInterval   = 75 * time.Millisecond
 	defaultMaxAppendBytes      = 1 << 20
 	DefaultMaxInflightBytes    = 16 << 20
 	defaultMaxInflightMessages = 256
 	defaultMaxUncommittedBytes = 64 << 20
 	DefaultStallTimeout        = 500 * time.Millisecond
-	DefaultCommitTimeout       = time.Second
+	defaultCommitTimeout       = time.Second
 	defaultPreferenceDelay     = 5 * time.Second
 )
 
@@ -98,7 +98,7 @@ type Config struct {
 
 // withDefaults replaces zero values with the defaults.
 func (c Config) withDefaults() Config {
-	orDefault(&c.ElectionTimeout, DefaultElectionTimeout)
+	orDefault(&c.ElectionTimeout, defaultElectionTimeout)
 	orDefault(&c.LeaderTimeout, c.ElectionTimeout)
 	orDefault(&c.HeartbeatInterval, DefaultHeartbeatInterval)
 	orDefault(&c.MaxAppendBytes, defaultMaxAppendBytes)
@@ -106,7 +106,7 @@ func (c Config) withDefaults() Config {
 	orDefault(&c.MaxInflightMessages, defaultMaxInflightMessages)
 	orDefault(&c.MaxUncommittedBytes, defaultMaxUncommittedBytes)
 	orDefault(&c.StallTimeout, DefaultStallTimeout)
-	orDefault(&c.CommitTimeout, max(DefaultCommitTimeout, c.ElectionTimeout+c.LeaderTimeout))
+	orDefault(&c.CommitTimeout, max(defaultCommitTimeout, c.ElectionTimeout+c.LeaderTimeout))
 	orDefault(&c.PreferenceDelay, defaultPreferenceDelay)
 	orDefault(&c.ClockDrift, c.LeaseDuration/10)
 	return c

@@ -233,10 +233,9 @@ func (at *Restart) validateTables() (errs []error) {
 // m.Prev, up to and including m.Last. For any other message, entries must be empty. The core copies
 // the entries, but not their bodies. It uses the time of the latest Tick as the current time.
 //
-// Step returns a *ProtocolError if it detects that a correct peer would not have sent the message.
-// The core discards that message, but may already have adopted its term. If the message carries an
-// invalid configuration entry, Step returns an error that is not a *ProtocolError. That error wraps
-// [ErrMalformed] if the entry cannot be decoded. No message makes Step panic.
+// Step fails if it detects that a correct peer would not have sent the message, or if the message
+// carries an invalid configuration entry. The core discards that message, but may already have
+// adopted its term. No message makes Step panic.
 func (c *Core) Step(m Message, entries []Entry) error {
 	if err := c.checkMessage(&m, entries); err != nil {
 		return err

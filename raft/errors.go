@@ -93,9 +93,9 @@ func (e *NotLeaderError) Error() string {
 // Is reports whether target is ErrNotLeader.
 func (e *NotLeaderError) Is(target error) bool { return target == ErrNotLeader }
 
-// ProtocolError reports a message that a correct peer would not send. The core rejected the
+// badMessageError reports a message that a correct peer would not send. The core rejected the
 // message, but may have adopted the message's term.
-type ProtocolError struct {
+type badMessageError struct {
 	// From and Type are the sender and type of the message.
 	From NodeID
 	Type MessageType
@@ -104,17 +104,17 @@ type ProtocolError struct {
 }
 
 // Error names the sender, the message type and the problem.
-func (e *ProtocolError) Error() string {
+func (e *badMessageError) Error() string {
 	return fmt.Sprintf("raft: ignored a %s from %q: %s; check that the peer is healthy and belongs to this group",
 		e.Type, string(e.From), e.Reason)
 }
 
 func protocolError(m *Message, format string, args ...any) error {
-	return &ProtocolError{From: m.From, Type: m.Type, Reason: fmt.Sprintf(format, args...)}
+	return &badMessageError{From: m.From, Type: m.Type, Reason: fmt.Sprintf(format, args...)}
 }
 
-// EntryError reports that an entry of a batch can't be proposed. Nothing was done.
-type EntryError struct {
+// entryError reports that an entry of a batch can't be proposed. Nothing was done.
+type entryError struct {
 	// Position is the entry's index in the batch slice, not a position in the log. Kind and Size
 	// are copied from the entry.
 	Position int
@@ -123,7 +123,7 @@ type EntryError struct {
 }
 
 // Error describes the entry and the requirements for a valid entry.
-func (e *EntryError) Error() string {
+func (e *entryError) Error() string {
 	return fmt.Sprintf("raft: entry %d of the batch has kind %d and size %d; "+
 		"expected a kind other than 0 and configuration, and RecordSize of its body",
 		e.Position, e.Kind, e.Size)

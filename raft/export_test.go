@@ -2,6 +2,14 @@ package raft
 
 // For the external tests.
 const (
-	DefaultMaxAppendBytes = defaultMaxAppendBytes
-	MaxMembers            = maxMembers
+	DefaultMaxAppendBytes  = defaultMaxAppendBytes
+	DefaultElectionTimeout = defaultElectionTimeout
+	MaxMembers             = maxMembers
+)
+
+var ErrMalformed = errMalformed
+
+type (
+	ProtocolError = badMessageError
+	EntryError    = entryError
 )

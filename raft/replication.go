@@ -8,7 +8,7 @@ import "slices"
 //
 // After an error, nothing was done. The errors are:
 //
-//   - an *EntryError if an entry is invalid;
+//   - one that names an invalid entry;
 //   - a *NotLeaderError if this replica is not the leader, or is transferring leadership, in which
 //     case the error names the target of the transfer;
 //   - ErrNoSpace if the batch has a KindData entry and too few peers have disk space to commit it
@@ -30,7 +30,7 @@ func (c *Core) propose(batch []Entry, reserved bool) error {
 	for i := range batch {
 		e := &batch[i]
 		if e.Kind == KindConfig || e.Kind == 0 || e.Size < RecordHeaderSize {
-			return &EntryError{Position: i, Kind: e.Kind, Size: e.Size}
+			return &entryError{Position: i, Kind: e.Kind, Size: e.Size}
 		}
 		bytes += uint64(e.Size)
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	iofs "io/fs"
+	"os"
 	"path"
 	"syscall"
 
@@ -55,7 +56,7 @@ func (r *Reader) rewind(c *checkpointCursor) error {
 // readCheckpoint returns a chunk that is valid until the cursor's next use, or io.EOF.
 func (r *Reader) readCheckpoint(c *checkpointCursor, number uint32) (data []byte, err error) {
 	if r.closed {
-		return nil, fmt.Errorf("snapshot: reading %s: %w", r.path, ErrClosed)
+		return nil, fmt.Errorf("snapshot: reading %s: %w", r.path, os.ErrClosed)
 	}
 	if c.source == nil || c.next > number {
 		if err := r.rewind(c); err != nil {
@@ -91,7 +92,7 @@ func (r *Reader) chunkOfCheckpoint(number uint32) (Chunk, error) {
 	if err != nil {
 		return Chunk{}, err
 	}
-	return NewChunk(number, bytes.Clone(data)), nil
+	return newChunk(number, bytes.Clone(data)), nil
 }
 
 // measureCheckpoint counts the chunks and their bytes. A chunk that can't be read is the last that

@@ -3,7 +3,6 @@ package snapshot
 import (
 	"errors"
 	"fmt"
-	"os"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
 )
@@ -17,9 +16,9 @@ var (
 	// ErrNotFound means that the [Store] does not have the requested snapshot, or that the snapshot
 	// is damaged.
 	ErrNotFound = errors.New("snapshot: not found")
-	// ErrIdentity means that a snapshot belongs to another cluster or group. Two groups with the
+	// errIdentity means that a snapshot belongs to another cluster or group. Two groups with the
 	// same ID are different groups if their [Identity.Incarnation] differs.
-	ErrIdentity = errors.New("snapshot: it belongs to another group")
+	errIdentity = errors.New("snapshot: it belongs to another group")
 	// ErrOrder means that Receiver.Put was given a chunk out of order, or that Receiver.Commit was
 	// called while chunks were missing.
 	ErrOrder = errors.New("snapshot: chunk out of order")
@@ -28,8 +27,6 @@ var (
 	// ErrBusy means that the snapshot is already being received, or that the receiving node has
 	// reached its limit of concurrent transfers.
 	ErrBusy = errors.New("snapshot: too many transfers in progress, try again later")
-	// ErrClosed means that the writer, reader or receiver was already committed, closed or aborted.
-	ErrClosed = os.ErrClosed
 	// ErrFrame means that a frame from a peer, or a Meta or chunk taken from one, is invalid.
 	ErrFrame = errors.New("snapshot: malformed frame")
 )

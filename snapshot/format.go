@@ -38,8 +38,8 @@ type Chunk struct {
 	Data []byte
 }
 
-// NewChunk returns a chunk with the given number and data, and computes its CRC. It does not copy data.
-func NewChunk(number uint32, data []byte) Chunk {
+// newChunk returns a chunk with the given number and data, and computes its CRC. It does not copy data.
+func newChunk(number uint32, data []byte) Chunk {
 	return Chunk{Number: number, CRC: crcOf(data), Data: data}
 }
 
@@ -128,7 +128,7 @@ func readChunk(f io.ReaderAt, path string, size, off int64, seed, number uint32,
 	if err := readFull(f, path, size, buf, off+chunkHeaderBytes); err != nil {
 		return Chunk{}, buf, err
 	}
-	c := NewChunk(number, buf)
+	c := newChunk(number, buf)
 	if want := le.Uint32(hdr[12:]); c.CRC != want {
 		return Chunk{}, buf, corrupt(path, off+chunkHeaderBytes, "expected CRC %08x of chunk %d, found %08x",
 			want, number, c.CRC)

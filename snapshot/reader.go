@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"path"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
@@ -44,7 +45,7 @@ func (s *Store) Open(m Meta) (*Reader, error) {
 	if err := r.open(); err != nil {
 		r.Close()
 		// A shortage, such as of file descriptors, is temporary. A damaged or missing file is not.
-		if errors.As(err, new(*CorruptionError)) || errors.Is(err, ErrIdentity) || errors.Is(err, fs.ErrNotExist) {
+		if errors.As(err, new(*CorruptionError)) || errors.Is(err, errIdentity) || errors.Is(err, fs.ErrNotExist) {
 			s.markDamaged(img, err)
 			return nil, fmt.Errorf("%w: %w", ErrNotFound, err)
 		}
@@ -79,7 +80,7 @@ func (r *Reader) Meta() Meta {
 func (r *Reader) Base() raft.Base { return r.layout.meta.clone().Base }
 
 // Chunk reads and verifies one chunk. The caller owns the data. If reading or verifying the chunk
-// fails, Chunk marks the snapshot as damaged; see [Store.Problems]. ErrNoSpace, ErrClosed and an
+// fails, Chunk marks the snapshot as damaged; see [Store.Problems]. ErrNoSpace, os.ErrClosed and an
 // out-of-range chunk number do not count as damage. Chunk blocks on the disk. In a checkpoint, it is fast
 // only in ascending order.
 func (r *Reader) Chunk(number uint32) (Chunk, error) {
@@ -92,7 +93,7 @@ func (r *Reader) Chunk(number uint32) (Chunk, error) {
 
 func (r *Reader) read(number uint32, buf []byte) (Chunk, []byte, error) {
 	if r.closed {
-		return Chunk{}, buf, fmt.Errorf("snapshot: reading %s: %w", r.path, ErrClosed)
+		return Chunk{}, buf, fmt.Errorf("snapshot: reading %s: %w", r.path, os.ErrClosed)
 	}
 	if number >= r.layout.meta.Chunks {
 		return Chunk{}, buf, fmt.Errorf("snapshot: %s has chunks 0 to %d, not %d",
@@ -148,17 +149,6 @@ func (r *Reader) Next() ([]byte, error) {
 		r.digest.add(c)
 	}
 	return c.Data, nil
-}
-
-// drain reads to the end.
-func (r *Reader) drain() error {
-	for {
-		if _, err := r.Next(); err == io.EOF {
-			return nil
-		} else if err != nil {
-			return err
-		}
-	}
 }
 
 // Close releases the snapshot. It is idempotent.

@@ -16,7 +16,7 @@ func openWithWrongDigest(t *testing.T) *Reader {
 	require.NoError(t, err)
 	require.NoError(t, w.Chunk([]byte("first")))
 	require.NoError(t, w.Chunk([]byte("second")))
-	w.sink.digest.add(NewChunk(2, []byte("not written")))
+	w.sink.digest.add(newChunk(2, []byte("not written")))
 	m, err := w.Commit()
 	require.NoError(t, err)
 	r, err := s.Open(m)

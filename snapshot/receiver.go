@@ -3,6 +3,7 @@ package snapshot
 import (
 	"errors"
 	"fmt"
+	"os"
 	"path"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
@@ -25,26 +26,14 @@ type leftover struct {
 	buf  []byte
 }
 
-// Receive starts or resumes receiving a snapshot. When it resumes, it verifies the stored chunks.
-// It also rewrites those chunks, because a process that crashed may not have flushed them to disk.
-// Receive returns ErrBusy if another Receiver is receiving the same snapshot. It returns
-// ErrIdentity if the snapshot belongs to another group. Receive blocks on the disk.
-func (s *Store) Receive(m Meta) (*Receiver, error) {
-	r, err := s.BeginReceive(m)
-	for more := err == nil; more; {
-		if more, err = r.Check(); err != nil {
-			return nil, errors.Join(err, r.Close())
-		}
-	}
-	return r, err
-}
-
-// BeginReceive is like Receive, but leaves the verification of existing chunks to [Receiver.Check], which must
-// finish before Put or Commit is called.
+// BeginReceive starts or resumes receiving a snapshot. [Receiver.Check] must finish before Put or Commit is called.
+// It verifies the stored chunks, and rewrites them, because a process that crashed may not have flushed them.
+// BeginReceive returns ErrBusy if another Receiver is receiving the same snapshot, and fails if the snapshot belongs
+// to another group. It blocks on the disk.
 func (s *Store) BeginReceive(m Meta) (*Receiver, error) {
 	m = m.clone()
 	if m.Identity != s.identity {
-		return nil, fmt.Errorf("%w: expected %v, found %v", ErrIdentity, s.identity, m.Identity)
+		return nil, fmt.Errorf("%w: expected %v, found %v", errIdentity, s.identity, m.Identity)
 	}
 	if err := m.check(); err != nil || !m.HasImage() {
 		return nil, fmt.Errorf("snapshot: %v can't be received: %w", m, errors.Join(ErrFrame, err))
@@ -68,7 +57,7 @@ const checkBytes = 1 << 20
 func (r *Receiver) Checking() bool { return r.left != nil }
 
 // Check verifies a piece of the data that an earlier receiver left, and reports whether there is
-// more. After an error, call Close and then Receive again. It blocks on the disk.
+// more. After an error, call Close and then BeginReceive again. It blocks on the disk.
 func (r *Receiver) Check() (more bool, err error) {
 	if r.left == nil {
 		return false, nil
@@ -228,11 +217,11 @@ func (r *Receiver) Have() uint32 { return uint32(len(r.sink.table)) }
 // Put stores the next chunk, and does not retain its data. It returns ErrOrder if c is not the next
 // chunk, and ErrChecksum if c is damaged. If writing the chunk fails with ErrNoSpace, you can call
 // Put with that chunk again later. Put also flushes the file periodically. After a failed flush, or
-// an error not listed here, call Close, and then call Store.Receive again. Put blocks on the disk.
+// an error not listed here, call Close, and then call Store.BeginReceive again. Put blocks on the disk.
 func (r *Receiver) Put(c Chunk) error {
 	switch {
 	case r.done:
-		return fmt.Errorf("snapshot: putting chunk %d: %w", c.Number, ErrClosed)
+		return fmt.Errorf("snapshot: putting chunk %d: %w", c.Number, os.ErrClosed)
 	case c.Number != r.Have() || c.Number >= r.meta.Chunks:
 		return fmt.Errorf("%w: expected chunk %d of %d, found %d", ErrOrder, r.Have(), r.meta.Chunks, c.Number)
 	case len(c.Data) == 0 || len(c.Data) > maxChunkBytes || r.sink.bytes+uint64(len(c.Data)) > r.meta.Bytes:
@@ -269,12 +258,12 @@ func (r *Receiver) release() {
 // Commit verifies the snapshot against its digest, makes it durable and adds it to the snapshot
 // store. If chunks are missing, Commit returns ErrOrder and changes nothing. If the digest does not
 // match, Commit removes the chunks and returns a *CorruptionError. Commit also removes the chunks
-// if flushing them to disk fails. After any other error, call Store.Receive to try again. Commit
+// if flushing them to disk fails. After any other error, call Store.BeginReceive to try again. Commit
 // blocks on the disk.
 func (r *Receiver) Commit() error {
 	switch {
 	case r.done:
-		return fmt.Errorf("snapshot: committing %v: %w", r.meta, ErrClosed)
+		return fmt.Errorf("snapshot: committing %v: %w", r.meta, os.ErrClosed)
 	case r.Have() < r.meta.Chunks:
 		return fmt.Errorf("%w: committing %v: only %d chunks are here", ErrOrder, r.meta, r.Have())
 	}
@@ -301,7 +290,7 @@ func (r *Receiver) removeAfterFailedFlush(err error) error {
 
 func (r *Receiver) store() *Store { return r.sink.store }
 
-// Close stops receiving. It keeps the received chunks, so that Store.Receive can resume even after
+// Close stops receiving. It keeps the received chunks, so that Store.BeginReceive can resume even after
 // a restart. However, Close removes the chunks if an earlier attempt to flush them to disk failed.
 // Close does nothing after Commit or Abort.
 func (r *Receiver) Close() error {

@@ -1,6 +1,7 @@
 package snapshot_test
 
 import (
+	"os"
 	"slices"
 	"testing"
 
@@ -39,8 +40,8 @@ func TestAReceivedImageIsTheOneThatWasSent(t *testing.T) {
 	require.Equal(t, []snapshot.Meta{m}, s.List())
 	require.True(t, s.Has(m))
 	requireImage(t, open(t, d.Crash(disk.Cut{Keep: disk.Nothing})), m, data)
-	require.ErrorIs(t, r.Commit(), snapshot.ErrClosed)
-	require.ErrorIs(t, r.Put(snapshot.NewChunk(0, nil)), snapshot.ErrClosed)
+	require.ErrorIs(t, r.Commit(), os.ErrClosed)
+	require.ErrorIs(t, r.Put(snapshot.NewChunk(0, nil)), os.ErrClosed)
 	r.Abort()
 	require.NoError(t, r.Close())
 	require.True(t, s.Has(m))

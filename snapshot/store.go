@@ -59,7 +59,7 @@ type image struct {
 // Open opens a group's snapshot directory, and creates it if necessary. It removes the snapshots
 // that a [Writer] did not finish. It keeps partially received snapshots, so that their transfers
 // can resume. Open checks the header and trailer of each complete snapshot. Chunks are checked when
-// they are read, or by Verify. Snapshots that are damaged or belong to another group are left in
+// they are read. Snapshots that are damaged or belong to another group are left in
 // place and reported by Problems. Open returns ErrNoSpace if it cannot open a snapshot for lack of
 // a resource, such as file descriptors.
 func Open(fsys vfs.FS, dir string, id Identity) (*Store, error) {
@@ -121,9 +121,6 @@ func isComplete(name string) bool {
 	return strings.HasSuffix(name, imageSuffix) || strings.HasSuffix(name, checkpointSuffix)
 }
 
-// Identity returns the group that the snapshots belong to.
-func (s *Store) Identity() Identity { return s.identity }
-
 // Dir returns the snapshot directory.
 func (s *Store) Dir() string { return s.dir }
 
@@ -170,7 +167,7 @@ func (s *Store) checkedLayout(f fs.File, name string) (*layout, error) {
 func (s *Store) checkName(m Meta, name string) error {
 	full := path.Join(s.dir, name)
 	if m.Identity != s.identity {
-		return fmt.Errorf("%w: %s: expected group %v, found %v", ErrIdentity, full, s.identity, m.Identity)
+		return fmt.Errorf("%w: %s: expected group %v, found %v", errIdentity, full, s.identity, m.Identity)
 	}
 	if want := m.name(); name != want {
 		return corrupt(full, 0, "expected the name %s for its contents", want)
@@ -278,17 +275,6 @@ func (s *Store) markDamaged(img *image, why error) {
 		img.bad = why
 		s.problems = append(s.problems, why)
 	}
-}
-
-// Verify reads and checks a whole snapshot. If it finds damage, it marks the snapshot as damaged.
-// ErrNoSpace does not count as damage. Verify blocks on the disk.
-func (s *Store) Verify(m Meta) error {
-	r, err := s.Open(m)
-	if err != nil {
-		return err
-	}
-	defer r.Close()
-	return r.drain()
 }
 
 // Retain removes old snapshots. The argument count says how many intact snapshots to keep, starting

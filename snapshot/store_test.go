@@ -112,9 +112,9 @@ func TestAnAbortedImageLeavesNothing(t *testing.T) {
 	w.Abort()
 	w.Abort()
 	require.Empty(t, files(t, d, ""))
-	require.ErrorIs(t, w.Chunk([]byte("x")), snapshot.ErrClosed)
+	require.ErrorIs(t, w.Chunk([]byte("x")), os.ErrClosed)
 	_, err = w.Commit()
-	require.ErrorIs(t, err, snapshot.ErrClosed)
+	require.ErrorIs(t, err, os.ErrClosed)
 }
 
 func TestWriterRefusesWhatItCannotWrite(t *testing.T) {
@@ -209,9 +209,9 @@ func TestRetainLeavesWhatIsRead(t *testing.T) {
 	require.NoError(t, s.Retain(1, ^raft.Index(0)))
 	require.Len(t, s.List(), 1)
 	_, err = r.Next()
-	require.ErrorIs(t, err, snapshot.ErrClosed)
+	require.ErrorIs(t, err, os.ErrClosed)
 	_, err = r.Chunk(0)
-	require.ErrorIs(t, err, snapshot.ErrClosed)
+	require.ErrorIs(t, err, os.ErrClosed)
 }
 
 func TestBadImagesGoOnlyWhenSuperfluous(t *testing.T) {

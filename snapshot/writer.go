@@ -2,6 +2,7 @@ package snapshot
 
 import (
 	"fmt"
+	"os"
 	"path"
 
 	"github.com/ledgerkv/ledgerkv/raft"
@@ -42,12 +43,12 @@ func (s *Store) Create(base raft.Base) (*Writer, error) {
 // does not retain data. It returns ErrNoSpace if the disk is full. After any error, call Abort.
 func (w *Writer) Chunk(data []byte) error {
 	if w.done {
-		return fmt.Errorf("snapshot: writing a chunk: %w", ErrClosed)
+		return fmt.Errorf("snapshot: writing a chunk: %w", os.ErrClosed)
 	}
 	if len(data) == 0 || len(data) > maxChunkBytes {
 		return fmt.Errorf("snapshot: a chunk takes 1 to %d bytes, found %d", maxChunkBytes, len(data))
 	}
-	if err := w.sink.put(NewChunk(uint32(len(w.sink.table)), data)); err != nil {
+	if err := w.sink.put(newChunk(uint32(len(w.sink.table)), data)); err != nil {
 		w.sink.failed = err
 		return err
 	}
@@ -65,7 +66,7 @@ func (w *Writer) Chunk(data []byte) error {
 // store is reopened. Commit blocks on the disk.
 func (w *Writer) Commit() (Meta, error) {
 	if w.done {
-		return Meta{}, fmt.Errorf("snapshot: committing: %w", ErrClosed)
+		return Meta{}, fmt.Errorf("snapshot: committing: %w", os.ErrClosed)
 	}
 	w.done = true
 	m := w.sink.meta(w.meta)

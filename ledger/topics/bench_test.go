@@ -25,7 +25,7 @@ func benchQueue(i int) topics.Queue {
 // in ten thousand queues.
 func benchLog(b *testing.B) *replica {
 	o := ledgerOptions(fs.OS)
-	o.Dir, o.SegmentSize, o.TailBytes = b.TempDir()+"/group", ledger.DefaultSegmentSize, ledger.DefaultTailBytes
+	o.Dir, o.SegmentSize, o.TailBytes = b.TempDir()+"/group", 64<<20, ledger.DefaultTailBytes
 	r := createReplica(b, o)
 	b.Cleanup(func() { require.NoError(b, r.l.Close()) })
 	order := rand.New(rand.NewPCG(1, 1))

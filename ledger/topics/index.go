@@ -140,7 +140,7 @@ type Index struct {
 // Open loads the index's existing files and starts indexing the log as it grows. It fails if the
 // options are invalid, another index is using the directory, or a file operation fails.
 func Open(o Options) (*Index, error) {
-	if err := o.Validate(); err != nil {
+	if err := o.validate(); err != nil {
 		return nil, err
 	}
 	o = o.withDefaults()

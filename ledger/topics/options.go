@@ -74,8 +74,8 @@ const (
 	minFileBytes     = 64 << 10
 )
 
-// Validate returns an error that lists every missing or invalid option, or nil if there is none.
-func (o Options) Validate() error {
+// validate returns an error that lists every missing or invalid option, or nil if there is none.
+func (o Options) validate() error {
 	var errs []error
 	fault := func(format string, args ...any) { errs = append(errs, fmt.Errorf("topics: options: "+format, args...)) }
 	if o.Dir == "" {

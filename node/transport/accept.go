@@ -121,7 +121,7 @@ func (t *TCP) register(in *inbound) *inbound {
 	previous := t.inbound[in.key]
 	t.inbound[in.key] = in
 	if previous != nil {
-		previous.end(ErrReplaced)
+		previous.end(errReplaced)
 	}
 	return previous
 }

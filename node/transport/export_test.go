@@ -30,3 +30,7 @@ func ReadHello(head []byte, conn net.Conn) (Hello, error) {
 func (o *TCPOptions) LimitFrames(bytes uint32) {
 	o.limits = wire.Limits{MaxHead: bytes, MaxBody: bytes}
 }
+
+var ErrReplaced = errReplaced
+
+func (r Range) Overlaps(other Range) bool { return r.overlaps(other) }

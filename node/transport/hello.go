@@ -28,8 +28,8 @@ func (r Range) String() string {
 	return fmt.Sprintf("%d to %d", r.Min, r.Max)
 }
 
-// Overlaps reports whether there is a version in both ranges.
-func (r Range) Overlaps(other Range) bool {
+// overlaps reports whether there is a version in both ranges.
+func (r Range) overlaps(other Range) bool {
 	return max(r.Min, other.Min) <= min(r.Max, other.Max)
 }
 
@@ -238,7 +238,7 @@ func decodeHello(b []byte) (h Hello, err error) {
 // checkCluster returns an error if two nodes can't talk to each other at all.
 func checkCluster(mine, theirs Hello) error {
 	switch {
-	case theirs.Protocol.Max < ProtocolVersion, !mine.Protocol.Overlaps(theirs.Protocol):
+	case theirs.Protocol.Max < ProtocolVersion, !mine.Protocol.overlaps(theirs.Protocol):
 		return fmt.Errorf("expected protocol version %s, found %s: %s", mine.Protocol, theirs.Protocol, upgradeStep)
 	case mine.Cluster != theirs.Cluster:
 		return fmt.Errorf("expected a node of cluster %q (%x), found %s of cluster %q (%x)",
@@ -264,7 +264,7 @@ func checkHello(mine, theirs Hello) error {
 			"two nodes have the same id or a node dials itself", mine.Node)
 	case !theirs.Class.valid():
 		return fmt.Errorf("expected connection class %d to %d, found %d", Control, Image, theirs.Class)
-	case !mine.Format.Overlaps(theirs.Format):
+	case !mine.Format.overlaps(theirs.Format):
 		return fmt.Errorf("expected entry format %s, found %s: upgrade the older node", mine.Format, theirs.Format)
 	}
 	return nil

@@ -68,7 +68,7 @@ func reportBoth(refuser, refused Handler, refusedID, refuserID raft.NodeID, reas
 
 // Respond answers a query for such a Transport, after the same checks as over TCP.
 func Respond(call Hello, asking Handler, answer Hello, responding Handler, query []byte) ([]byte, error) {
-	responder, ok := responding.(Responder)
+	responder, ok := responding.(responder)
 	if !ok {
 		return nil, errNoQueries
 	}

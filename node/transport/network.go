@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"net"
 	"slices"
 	"sync"
@@ -18,16 +17,13 @@ import (
 type Network struct {
 	mu sync.Mutex
 	// guarded by mu:
-	random *rand.Rand
-	loss   float64
-	nodes  map[raft.NodeID]*memoryTransport
-	cuts   map[direction]bool
+	nodes map[raft.NodeID]*memoryTransport
+	cuts  map[direction]bool
 }
 
 // NewNetwork returns an empty network.
 func NewNetwork() *Network {
-	return &Network{random: rand.New(rand.NewPCG(1, 0)), nodes: make(map[raft.NodeID]*memoryTransport),
-		cuts: make(map[direction]bool)}
+	return &Network{nodes: make(map[raft.NodeID]*memoryTransport), cuts: make(map[direction]bool)}
 }
 
 // Transport returns a transport for a node. The node is on the network from Transport.Start until
@@ -45,14 +41,6 @@ func (n *Network) Transport(id raft.NodeID) Transport {
 	}
 	m.TCP = tcp
 	return m
-}
-
-// SetLoss makes the network drop each frame with the given probability, from 0 to 1, without
-// breaking the frame's link. The random choice of frames to drop is derived from seed.
-func (n *Network) SetLoss(probability float64, seed uint64) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	n.loss, n.random = probability, rand.New(rand.NewPCG(seed, 0))
 }
 
 // Cut drops all frames from one node to another, including those in flight, and prevents the two
@@ -100,12 +88,11 @@ func (m *memoryTransport) breakFrom(name raft.NodeID) {
 	}
 }
 
-// loses decides whether a frame is lost when it is sent or, with inFlight set, when it is about to
-// arrive.
-func (n *Network) loses(from, to raft.NodeID, inFlight bool) bool {
+// loses reports whether a frame is lost when it is sent, or when it is about to arrive.
+func (n *Network) loses(from, to raft.NodeID) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.cuts[direction{from.Name(), to.Name()}] || !inFlight && n.loss > 0 && n.random.Float64() < n.loss
+	return n.cuts[direction{from.Name(), to.Name()}]
 }
 
 // memoryTransport is a node's transport on a Network: TCP's, over pipes.
@@ -138,7 +125,7 @@ func (m *memoryTransport) Start(hello Hello, handler Handler) error {
 }
 
 func (m *memoryTransport) Send(to raft.NodeID, c Class, frames []Frame) error {
-	lost := func(Frame) bool { return m.network.loses(m.id, to, false) }
+	lost := func(Frame) bool { return m.network.loses(m.id, to) }
 	return m.TCP.Send(to, c, slices.DeleteFunc(slices.Clone(frames), lost))
 }
 
@@ -180,7 +167,7 @@ type lossyHandler struct {
 }
 
 func (h lossyHandler) Receive(from raft.NodeID, c Class, kind uint8, head, body []byte) {
-	if !h.m.network.loses(from, h.m.id, true) {
+	if !h.m.network.loses(from, h.m.id) {
 		h.Handler.Receive(from, c, kind, head, body)
 	}
 }

@@ -55,24 +55,6 @@ func TestNetworkBreaks(t *testing.T) {
 	b.AwaitFrames(n2, "n1", transport.Bulk, 1)
 }
 
-func TestNetworkLosesFrames(t *testing.T) {
-	t.Parallel()
-	const seed, frames = 7, 1000
-	t.Logf("seed %d", seed)
-	network, b, n1, n2 := networkPair(t)
-	network.SetLoss(0.5, seed)
-	for i := range frames {
-		require.NoError(t, n1.Send("n2", transport.Bulk, one("%d", i)))
-	}
-	network.SetLoss(0, seed)
-	require.NoError(t, n1.Send("n2", transport.Bulk, one("last")))
-	b.Await("the last frame", func() bool {
-		got := n2.Frames("n1", transport.Bulk)
-		return len(got) > 0 && string(got[len(got)-1].Head) == "last"
-	})
-	require.InDelta(t, frames/2, len(n2.Frames("n1", transport.Bulk)), frames/10)
-}
-
 // TestNetworksAreBounded: a peer that takes nothing costs a bounded amount of memory, then its
 // link.
 func TestNetworksAreBounded(t *testing.T) {

@@ -24,8 +24,8 @@ type Querier interface {
 	Query(ctx context.Context, address string, query []byte) ([]byte, error)
 }
 
-// Responder is a Handler that answers the queries that a [Querier] sends.
-type Responder interface {
+// responder is a Handler that answers the queries that a [Querier] sends.
+type responder interface {
 	// Respond returns the answer to a query. mayJoin is true if the querying node's certificate
 	// permits that node to join the cluster (secure.MayJoin). Respond may be called concurrently.
 	Respond(from Hello, mayJoin bool, query []byte) []byte
@@ -113,7 +113,7 @@ func (t *TCP) checkQuery(conn net.Conn, theirs Hello) error {
 
 // respond serves a query's connection after its hello, within the deadline of the handshake.
 func (t *TCP) respond(conn net.Conn, reader *wire.Reader, mine, theirs Hello) error {
-	responder, ok := t.handler.(Responder)
+	responder, ok := t.handler.(responder)
 	err := t.checkQuery(conn, theirs)
 	if err == nil && !ok {
 		err = errNoQueries
@@ -136,9 +136,9 @@ func (t *TCP) respond(conn net.Conn, reader *wire.Reader, mine, theirs Hello) er
 	return writeFrame(conn, kindQuery, answer, deadline)
 }
 
-// Respond implements Responder.
+// Respond implements responder.
 func (h lossyHandler) Respond(from Hello, mayJoin bool, query []byte) []byte {
-	if responder, ok := h.Handler.(Responder); ok {
+	if responder, ok := h.Handler.(responder); ok {
 		return responder.Respond(from, mayJoin, query)
 	}
 	return nil

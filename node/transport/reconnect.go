@@ -7,7 +7,7 @@ import (
 )
 
 // Reconnector is a Transport that can repeat its handshakes, so that its node can change its ID
-// (see Greeter). A node needs a new ID to rejoin a cluster with an empty data directory. All
+// (see greeter). A node needs a new ID to rejoin a cluster with an empty data directory. All
 // transports in this package implement Reconnector.
 type Reconnector interface {
 	// Reconnect closes every connection, including those whose handshake is in progress. Afterward,

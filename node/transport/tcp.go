@@ -122,7 +122,7 @@ func (o TCPOptions) listen(address string) (net.Listener, error) {
 }
 
 // Validate checks the options, and returns all the problems that it finds in one error.
-func (o TCPOptions) Validate() error {
+func (o TCPOptions) validate() error {
 	var faults []error
 	if o.Address == "" {
 		faults = append(faults, errors.New("expected an Address of the form host:port, found none"))
@@ -191,7 +191,7 @@ var _ Transport = (*TCP)(nil)
 // conflict is reported immediately. The transport accepts connections after Start. Close releases
 // the port.
 func NewTCP(opts TCPOptions) (*TCP, error) {
-	if err := opts.Validate(); err != nil {
+	if err := opts.validate(); err != nil {
 		return nil, err
 	}
 	opts = opts.withDefaults()

@@ -34,9 +34,9 @@ func (h *Hello) cutTimeline(b []byte) (rest []byte, err error) {
 	return b[9:], nil
 }
 
-// Greeter is a Handler that can change its node's handshake message ([Hello]) while the transport
-// runs. All transports in this package call Greet if their handler is a Greeter.
-type Greeter interface {
+// greeter is a Handler that can change its node's handshake message ([Hello]) while the transport
+// runs. All transports in this package call Greet if their handler is a greeter.
+type greeter interface {
 	// Greet is called at least once per handshake, and may modify h, a copy of the hello that was
 	// passed to Start. h.To is the recipient's ID, or empty if that ID is not known yet. Greet may be
 	// called concurrently, and may block, but should return within the handshake timeout.
@@ -71,11 +71,11 @@ func (h Hello) clusterID() (id [16]byte) {
 
 // greeting returns a node's current hello.
 func greeting(h Hello, handler Handler) Hello {
-	if g, ok := handler.(Greeter); ok {
+	if g, ok := handler.(greeter); ok {
 		g.Greet(&h)
 	}
 	return h
 }
 
-// Greet implements Greeter.
+// Greet implements greeter.
 func (h lossyHandler) Greet(hello *Hello) { *hello = greeting(*hello, h.Handler) }

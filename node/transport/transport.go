@@ -72,9 +72,9 @@ var (
 	ErrNotConnected = errors.New("transport: not connected to the peer; nothing was sent")
 	// ErrClosed means that the transport is closed. Nothing was sent.
 	ErrClosed = errors.New("transport: closed")
-	// ErrReplaced means that a connection ended because its peer opened another connection of the
+	// errReplaced means that a connection ended because its peer opened another connection of the
 	// same class.
-	ErrReplaced = errors.New("transport: the peer opened a newer connection")
+	errReplaced = errors.New("transport: the peer opened a newer connection")
 	// ErrRemoved means that an outgoing connection ended because a call of Transport.SetPeers omitted
 	// its peer.
 	ErrRemoved = errors.New("transport: the peer was removed")

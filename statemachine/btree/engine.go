@@ -90,7 +90,7 @@ func (e *Engine) View(rev statemachine.Revision) (statemachine.View, error) {
 	return &view{engine: e, pinned: s, revision: rev}, nil
 }
 
-// Lookup is the result of Engine.Get.
+// Lookup is the result of Engine.GetIf.
 type Lookup struct {
 	Item  statemachine.Item
 	Found bool
@@ -100,16 +100,12 @@ type Lookup struct {
 	Applied  statemachine.Index
 }
 
-// Get reads one key at a revision and stores the result in *found, without the cost of opening a
+// GetIf reads one key at a revision and stores the result in *found, without the cost of opening a
 // view. It returns the same errors as View. The key and value are copied into buf if its capacity
-// suffices, and otherwise into new memory. Get is safe for concurrent use.
-func (e *Engine) Get(buf, key []byte, rev statemachine.Revision, found *Lookup) error {
-	return e.GetIf(buf, key, rev, found, nil)
-}
-
-// GetIf is like Get, for callers that limit their memory use. Before GetIf copies a key and its
-// value, it calls admit with their combined size in bytes. If admit returns false, the key is
-// reported as not found. A nil admit accepts any size.
+// suffices, and otherwise into new memory. GetIf is safe for concurrent use.
+//
+// Before it copies a key and its value, GetIf calls admit with their combined size in bytes. If admit
+// returns false, the key is reported as not found. A nil admit accepts any size.
 func (e *Engine) GetIf(buf, key []byte, rev statemachine.Revision, found *Lookup, admit func(bytes int) bool) error {
 	s, rev, err := e.pinAt(rev)
 	if err != nil {

@@ -105,6 +105,6 @@ func TestCloseFreesTheKeysButDoesNotDisturbARunningRead(t *testing.T) {
 	require.Equal(t, keys, seen)
 	require.NoError(t, view.Close())
 	require.Greater(t, full-liveHeap(), int64(keys*valueBytes))
-	require.ErrorIs(t, e.Get(nil, []byte{0}, statemachine.Latest, new(Lookup)), statemachine.ErrClosed)
+	require.ErrorIs(t, e.GetIf(nil, []byte{0}, statemachine.Latest, new(Lookup), nil), statemachine.ErrClosed)
 	require.EqualValues(t, 1, e.Applied())
 }

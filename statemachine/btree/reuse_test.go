@@ -63,7 +63,7 @@ func readEveryWay(t *testing.T, e *btree.Engine, key []byte) {
 		return assert.Len(t, item.Key, 1) && assert.Equal(t, valueAt(item.Key[0], item.Mod), item.Value)
 	}
 	var got btree.Lookup
-	assert.NoError(t, e.Get(nil, key, statemachine.Latest, &got))
+	assert.NoError(t, e.GetIf(nil, key, statemachine.Latest, &got, nil))
 	v, err := e.View(statemachine.Latest)
 	if !assert.NoError(t, err) {
 		return
@@ -105,13 +105,13 @@ func TestGet(t *testing.T) {
 	revisions(t, e, 2, 4)
 	compact(t, e, 2, 0)
 	var got btree.Lookup
-	require.NoError(t, e.Get(nil, []byte("0"), 2, &got))
+	require.NoError(t, e.GetIf(nil, []byte("0"), 2, &got, nil))
 	want := statemachine.Item{Key: []byte("0"), Value: make([]byte, kib), Create: 1, Mod: 1, Version: 1}
 	require.Equal(t, btree.Lookup{Item: want, Found: true, Revision: 2, Applied: e.Applied()}, got)
-	require.NoError(t, e.Get(nil, []byte("missing"), statemachine.Latest, &got))
+	require.NoError(t, e.GetIf(nil, []byte("missing"), statemachine.Latest, &got, nil))
 	require.Equal(t, btree.Lookup{Revision: 4, Applied: e.Applied()}, got)
-	require.ErrorIs(t, e.Get(nil, []byte("0"), 1, &got), statemachine.ErrCompacted)
-	require.ErrorIs(t, e.Get(nil, []byte("0"), 5, &got), statemachine.ErrFutureRevision)
+	require.ErrorIs(t, e.GetIf(nil, []byte("0"), 1, &got, nil), statemachine.ErrCompacted)
+	require.ErrorIs(t, e.GetIf(nil, []byte("0"), 5, &got, nil), statemachine.ErrFutureRevision)
 	require.NoError(t, e.Close())
-	require.ErrorIs(t, e.Get(nil, []byte("0"), statemachine.Latest, &got), statemachine.ErrClosed)
+	require.ErrorIs(t, e.GetIf(nil, []byte("0"), statemachine.Latest, &got, nil), statemachine.ErrClosed)
 }

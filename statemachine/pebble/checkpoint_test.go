@@ -7,6 +7,7 @@ package pebble_test
 import (
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"io"
 	"math/rand/v2"
 	"os"
@@ -264,13 +265,14 @@ func TestACheckpointOutlivesItsEngineAndReadsLikeASnapshot(t *testing.T) {
 		require.NoError(t, err)
 		chunk, err := r.Chunk(n)
 		require.NoError(t, err)
-		require.Equal(t, snapshot.NewChunk(n, data), chunk)
+		crc := crc32.Checksum(data, crc32.MakeTable(crc32.Castagnoli))
+		require.Equal(t, snapshot.Chunk{Number: n, CRC: crc, Data: data}, chunk)
 	}
 	_, err = r.Next()
 	require.Equal(t, io.EOF, err)
 
 	images.SetCheckpointer(nil)
-	require.ErrorContains(t, images.Verify(meta), "kv.Factory")
+	require.ErrorContains(t, readWhole(images, meta), "kv.Factory")
 	require.Empty(t, images.Problems())
 }
 
@@ -330,7 +332,7 @@ func TestACheckpointReportsAMissingPermission(t *testing.T) {
 			}
 			return nil
 		}))
-		require.ErrorIs(t, openImages(t, files, nil).Verify(meta), os.ErrPermission, denied)
+		require.ErrorIs(t, readWhole(openImages(t, files, nil), meta), os.ErrPermission, denied)
 	}
 }
 
@@ -349,7 +351,7 @@ func TestAnIOErrorInACheckpointIsNotCorruption(t *testing.T) {
 				}
 				return nil
 			}))
-			err := openImages(t, files, nil).Verify(meta)
+			err := readWhole(openImages(t, files, nil), meta)
 			require.ErrorIs(t, err, syscall.EIO, failing)
 			require.NotErrorAs(t, err, new(*snapshot.CorruptionError), failing)
 		}
@@ -366,4 +368,20 @@ func scrubCheckpoint(t *testing.T, files vfs.FS, meta snapshot.Meta) (damage []e
 			return images.Damaged()
 		}
 	}
+}
+
+// readWhole reads a snapshot to its end, which verifies it.
+func readWhole(s *snapshot.Store, m snapshot.Meta) error {
+	r, err := s.Open(m)
+	if err != nil {
+		return err
+	}
+	defer r.Close()
+	for err == nil {
+		_, err = r.Next()
+	}
+	if err == io.EOF {
+		return nil
+	}
+	return err
 }

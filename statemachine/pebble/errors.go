@@ -18,12 +18,12 @@ var (
 	// lost. The call can be retried, unless it was Restore or a snapshot's Next. The Pebble
 	// database resumes writing automatically once the resource is available.
 	ErrNoSpace = statemachine.ErrNoSpace
-	// ErrInUse means that an [Engine] is already open for the given group and epoch. Close that
+	// errInUse means that an [Engine] is already open for the given group and epoch. Close that
 	// engine first.
-	ErrInUse = errors.New("statemachine/pebble: the namespace is in use")
-	// ErrNotEmpty means that Restore was called on an engine that is not empty. To get an empty
+	errInUse = errors.New("statemachine/pebble: the namespace is in use")
+	// errNotEmpty means that Restore was called on an engine that is not empty. To get an empty
 	// engine, call [Store.Engine] with an unused epoch.
-	ErrNotEmpty = errors.New("statemachine/pebble: the namespace is not empty")
+	errNotEmpty = errors.New("statemachine/pebble: the namespace is not empty")
 )
 
 // CorruptionError reports that a file of the Pebble database is damaged, or holds a record that

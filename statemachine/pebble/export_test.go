@@ -13,3 +13,7 @@ func ValuesHaveGrown(s *Store) bool { return len(s.cache.shards[0].memory.words)
 
 // HeadsHaveGrown is ValuesHaveGrown for the heads.
 func HeadsHaveGrown(s *Store) bool { return s.cache.heads.shards[0].parts > 1 }
+
+var ErrInUse, ErrNotEmpty = errInUse, errNotEmpty
+
+func (o Options) Validate() error { return o.validate() }

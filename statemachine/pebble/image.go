@@ -179,7 +179,7 @@ func (e *Engine) Restore(chunks statemachine.ChunkSource) error {
 	e.writer.Lock()
 	defer e.writer.Unlock()
 	if e.used {
-		return fmt.Errorf("%w: group %d, epoch %d", ErrNotEmpty, e.at.group, e.at.epoch)
+		return fmt.Errorf("%w: group %d, epoch %d", errNotEmpty, e.at.group, e.at.epoch)
 	}
 	reader, err := image.NewReader(chunks)
 	if err != nil {

@@ -227,7 +227,7 @@ func TestOtherTrafficDoesNotKeepAStuckLeader(t *testing.T) {
 				}
 				return leader.core.Status().Role != raft.Leader
 			})
-			require.Less(t, took, 3*raft.DefaultCommitTimeout)
+			require.Less(t, took, 3*time.Second, "three times the default CommitTimeout")
 		})
 	}
 }

@@ -181,7 +181,9 @@ func (b Log) CopyRecords(ctx context.Context, data *Replica) error {
 	err := EachChunk(ctx, data.Records, func(raw []byte) error {
 		records, next, err := ledger.VerifyCopy(tip, raw, data.Group.SegmentSize)
 		for i := 0; i < len(records) && err == nil; i++ {
-			_, err = b.Append(records[i].Entry(), records[i].BodyCRC, records[i].Time)
+			r := &records[i]
+			entry := raft.Entry{ID: r.ID, Kind: r.Kind, Size: uint32(len(r.Raw)), Body: r.Body}
+			_, err = b.Append(entry, r.BodyCRC, r.Time)
 		}
 		tip = next
 		if err != nil || b.UnsyncedBytes() < flushBytes {
