@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/api/session"
 	"github.com/ledgerkv/ledgerkv/internal/base/clock"
@@ -24,7 +25,7 @@ func (c *Client) Access(ctx context.Context) (*access.State, []access.Use, error
 	for _, r := range append(result.Records, result.Newer...) {
 		records = append(records, access.Change{Kind: access.Kind(r.Kind), Name: string(r.Name), Record: r.Record})
 	}
-	state, err := access.Load(result.Version, records)
+	state, err := kvop.LoadAccess(result.Version, records)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -126,7 +127,7 @@ func (c *Client) checkAdminRemains(ctx context.Context, seen uint64, changes []a
 		return nil // The node reports invalid changes.
 	}
 	for _, t := range next.Tokens() {
-		if next.User(t.User).Has(access.Admin, "") && !t.Expired(time.Now()) {
+		if next.User(t.User).Has(access.Admin, "") && !kvop.Expired(t, time.Now()) {
 			return nil
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/kv/access"
 )
@@ -66,7 +67,7 @@ func newGroupRules(state *access.State, changes []access.Change) (rules []access
 		return nil // The node reports invalid changes.
 	}
 	for _, change := range changes {
-		if change.Kind != access.KindRole {
+		if change.Kind != kvop.AccessRole {
 			continue
 		}
 		before, _ := state.Role(change.Name)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
+	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
 // RevisionAgo returns a revision that the store had already reached the given time ago. Pass it to [Client.Compact]
@@ -15,7 +16,7 @@ import (
 //
 // age must be at least a second. Ages count only the time for which the cluster has run, and RevisionAgo fails
 // unless a reachable replica knows them that far back. It needs the admin right.
-func (c *Client) RevisionAgo(ctx context.Context, age time.Duration) (Revision, error) {
+func (c *Client) RevisionAgo(ctx context.Context, age time.Duration) (model.Revision, error) {
 	if age < time.Second {
 		return 0, &InvalidError{Field: "age", Problem: fmt.Sprintf("expected 1s or more, found %v", age)}
 	}
@@ -51,5 +52,5 @@ func (c *Client) RevisionAgo(ctx context.Context, age time.Duration) (Revision, 
 		return 0, fmt.Errorf("can't tell which revision is %v old: no node has run for more than %v; "+
 			"use a revision or a shorter age", age, best.Known.Truncate(time.Second))
 	}
-	return Revision(best.Revision), nil
+	return model.Revision(best.Revision), nil
 }

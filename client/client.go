@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/handle"
+	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc/retry"
 	"github.com/ledgerkv/ledgerkv/internal/api/session"
@@ -92,7 +93,7 @@ type connections struct {
 
 // Open returns a client. The client connects on first use, so Open fails only for invalid options.
 func Open(opts Options) (*Client, error) {
-	if err := opts.Validate(); err != nil {
+	if err := opts.validate(); err != nil {
 		return nil, err
 	}
 	if err := opts.loadSecret(); err != nil {
@@ -175,7 +176,7 @@ func (c *Client) newRead(level ReadLevel, verb rpc.Verb, args, result rpc.Messag
 	r := newRequest(c.opts.Group, verb, args, result)
 	r.Writes, r.Repeatable = false, true
 	r.PreferNearest = c.opts.ReadFrom == Any
-	r.AnyReplica = r.PreferNearest || level.OfReplica()
+	r.AnyReplica = r.PreferNearest || kvop.AllowsStale(level)
 	return r
 }
 

@@ -27,7 +27,7 @@ func TestTheLeaderIsFoundAndRemembered(t *testing.T) {
 	for range 3 {
 		revision, err := c.Put(ctx, key, value)
 		require.NoError(t, err)
-		require.Equal(t, client.Revision(7), revision)
+		require.Equal(t, model.Revision(7), revision)
 	}
 	require.Equal(t, 1, a.count())
 	require.Equal(t, 3, b.count())
@@ -150,7 +150,7 @@ func TestAReadIsRepeated(t *testing.T) {
 			b.do(leads("a", a.address))
 			item, err := c.Get(ctx, key)
 			require.NoError(t, err, name)
-			require.Equal(t, client.Item{Key: key, Value: value, ModRevision: 3}, item)
+			require.Equal(t, model.Item{Key: key, Value: value, ModRevision: 3}, item)
 		}
 		a.do(a.cutting, give(&rpc.Empty{}))
 		require.NoError(t, c.Compact(ctx, 5), "compacting twice does no harm")
@@ -320,7 +320,7 @@ func TestFinalAnswers(t *testing.T) {
 	_, err = newClient(t, nil, n).GetWith(ctx, key, client.GetOptions{Revision: 3})
 	var revision *client.RevisionError
 	require.ErrorAs(t, err, &revision)
-	require.Equal(t, client.Revision(9), revision.Bound)
+	require.Equal(t, model.Revision(9), revision.Bound)
 }
 
 func TestANodeOfAnotherClusterIsNotUsed(t *testing.T) {

@@ -36,7 +36,7 @@ func TestAReadGoesAroundDamage(t *testing.T) {
 	for range 2 {
 		r, err := c.Log("log").Get(ctx, 7)
 		require.NoError(t, err)
-		require.Equal(t, client.Index(7), r.Index)
+		require.Equal(t, model.Index(7), r.Index)
 	}
 }
 
@@ -72,7 +72,7 @@ func TestAFollowerGoesAroundDamage(t *testing.T) {
 	b.do(logUpTo(8, damaged()), damaged(a.address), logUpTo(14, hang))
 	f := newClient(t, nil, a, b).Log("log").Follow(client.FollowOptions{AllKinds: true})
 	defer f.Close()
-	for i := client.Index(1); i <= 14; i++ {
+	for i := model.Index(1); i <= 14; i++ {
 		r, err := f.Next(ctx)
 		require.NoError(t, err)
 		require.Equal(t, i, r.Index)

@@ -6,7 +6,8 @@
 //	item, err := c.Get(ctx, []byte("topics/orders"))
 //
 // A [Client] reads and writes with the same methods and types as the embedded store in package kv.
-// It discovers all nodes from the endpoints it is given, and follows leader changes.
+// Package kv/model has those types, and the operations and comparisons that this package does not repeat.
+// A Client discovers all nodes from the endpoints it is given, and follows leader changes.
 //
 // # What to learn first
 //

@@ -118,9 +118,9 @@ func publicError(e *rpc.Error) error {
 	case rpc.CodeUncertain:
 		return fmt.Errorf("%w: %w", ErrUncertain, fault.Reason(e))
 	case rpc.CodeCompacted:
-		return &CompactedError{FirstIndex: Index(e.First), FirstPosition: e.Position}
+		return &CompactedError{FirstIndex: model.Index(e.First), FirstPosition: e.Position}
 	case rpc.CodeRevisionCompacted, rpc.CodeFutureRevision:
-		return &RevisionError{Asked: Revision(e.Asked), Bound: Revision(e.Bound), Err: e.Code.Cause()}
+		return &RevisionError{Asked: model.Revision(e.Asked), Bound: model.Revision(e.Bound), Err: e.Code.Cause()}
 	case rpc.CodeOffsetRemoved:
 		return &OffsetError{Stream: e.Field, Asked: e.Asked, First: e.Bound}
 	case rpc.CodeNoStream, rpc.CodeStreamDeleted:

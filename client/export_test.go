@@ -13,3 +13,5 @@ func SetRetryDefault(c *Client, d time.Duration) { c.opts.RetryTimeout = d }
 
 // For the external tests.
 const MaxBatchEntries = maxBatchEntries
+
+func (o Options) Validate() error { return o.validate() }

@@ -9,14 +9,15 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc/retry"
+	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
 // Records yields the committed entries that opts select, in order, and then waits for new ones.
 // Records continues on another node after a failure, without gaps or duplicates. Each range loop
 // over the returned iterator starts again at opts.From. The iteration ends after it yields an
 // error; see [Follower.Next].
-func (l *Log) Records(ctx context.Context, opts FollowOptions) iter.Seq2[Record, error] {
-	return func(yield func(Record, error) bool) {
+func (l *Log) Records(ctx context.Context, opts FollowOptions) iter.Seq2[model.Record, error] {
+	return func(yield func(model.Record, error) bool) {
 		f := l.Follow(opts)
 		defer f.Close()
 		for ctx.Err() == nil {
@@ -25,7 +26,7 @@ func (l *Log) Records(ctx context.Context, opts FollowOptions) iter.Seq2[Record,
 				return
 			}
 		}
-		yield(Record{}, ctx.Err())
+		yield(model.Record{}, ctx.Err())
 	}
 }
 
@@ -36,7 +37,7 @@ type Follower struct {
 	log  *Log
 	opts FollowOptions
 	// next is the index of the next entry, and term that of the entry before it, 0 if unknown.
-	next   Index
+	next   model.Index
 	term   uint64
 	stream *rpc.Stream
 	from   *endpoint
@@ -67,30 +68,30 @@ func (l *Log) Follow(opts FollowOptions) *Follower {
 // Any error other than ctx's error ends the Follower. A *CompactedError means that the next entry
 // was trimmed; start a new follower at the error's FirstIndex. ErrRestored means that a restore or
 // recovery of the cluster lost entries that precede the Follower's current position.
-func (f *Follower) Next(ctx context.Context) (Record, error) {
+func (f *Follower) Next(ctx context.Context) (model.Record, error) {
 	for f.ended == nil {
 		if len(f.part) > 0 {
 			r := f.part[0]
 			f.part = f.part[1:]
-			if Index(r.Index) < f.next {
+			if model.Index(r.Index) < f.next {
 				continue
 			}
-			if Index(r.Index) > f.next {
+			if model.Index(r.Index) > f.next {
 				f.ended = fmt.Errorf("%w: expected entry %d, the node sent %d", ErrFailed, f.next, r.Index)
 				break
 			}
 			f.next, f.term = f.next+1, r.Term
-			if f.opts.AllKinds || Kind(r.Kind) == KindData {
+			if f.opts.AllKinds || model.Kind(r.Kind) == model.KindData {
 				return recordFrom(r), nil
 			}
 			continue
 		}
 		if err := f.fetch(ctx); err != nil {
-			return Record{}, err
+			return model.Record{}, err
 		}
 	}
 	f.drop()
-	return Record{}, f.ended
+	return model.Record{}, f.ended
 }
 
 // fetch gets the next part, connecting first if necessary.

@@ -14,6 +14,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/base/wire"
+	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
 func cutPort(address string) (host, port string, ok bool) {
@@ -25,9 +26,9 @@ func cutPort(address string) (host, port string, ok bool) {
 func entries(from, to uint64) []rpc.Record {
 	var out []rpc.Record
 	for i := from; i < to; i++ {
-		kind := uint8(client.KindData)
+		kind := uint8(model.KindData)
 		if i%5 == 0 {
-			kind = uint8(client.KindEmpty)
+			kind = uint8(model.KindEmpty)
 		}
 		out = append(out, rpc.Record{Index: i, Kind: kind})
 	}
@@ -57,7 +58,7 @@ func TestAFollowerReadsInOrderAcrossNodes(t *testing.T) {
 	b.do(logUpTo(50, code(rpc.CodeBusy)), logUpTo(60, code(rpc.CodeUnavailable)), logUpTo(100, hang))
 	f := newClient(t, nil, a, b).Log("log").Follow(client.FollowOptions{From: 4})
 	defer f.Close()
-	for i := client.Index(4); i <= 100; i++ {
+	for i := model.Index(4); i <= 100; i++ {
 		if i%5 == 0 {
 			continue
 		}
@@ -91,13 +92,13 @@ func TestAWaitThatEndedLosesNothing(t *testing.T) {
 	defer f.Close()
 	r, err := f.Next(ctx)
 	require.NoError(t, err)
-	require.Equal(t, client.Index(1), r.Index)
+	require.Equal(t, model.Index(1), r.Index)
 	over, cancel := context.WithCancel(ctx)
 	cancel()
 	_, err = f.Next(over)
 	require.ErrorIs(t, err, context.Canceled)
 	close(more)
-	for i := client.Index(2); i < 4; i++ {
+	for i := model.Index(2); i < 4; i++ {
 		r, err = f.Next(ctx)
 		require.NoError(t, err)
 		require.Equal(t, i, r.Index)
@@ -110,7 +111,7 @@ func TestAFollowerOfEveryKind(t *testing.T) {
 	n := newNode(t, "a", logUpTo(12, hang))
 	f := newClient(t, nil, n).Log("log").Follow(client.FollowOptions{AllKinds: true})
 	defer f.Close()
-	for i := client.Index(1); i <= 12; i++ {
+	for i := model.Index(1); i <= 12; i++ {
 		r, err := f.Next(ctx)
 		require.NoError(t, err)
 		require.Equal(t, i, r.Index)
@@ -126,7 +127,7 @@ func TestAFollowerEndsWhereTheLogWasRemoved(t *testing.T) {
 	for range 2 {
 		_, err := f.Next(ctx)
 		require.ErrorAs(t, err, &compacted)
-		require.Equal(t, client.Index(40), compacted.FirstIndex)
+		require.Equal(t, model.Index(40), compacted.FirstIndex)
 	}
 	require.Equal(t, 2, n.count(), "once for the log and once for others who may have more of it")
 }
@@ -139,7 +140,7 @@ func TestEntriesThatOneReplicaHasRemoved(t *testing.T) {
 	image := newNode(t, "image", fail(rpc.Error{Code: rpc.CodeCompacted, First: 8}))
 	f := newClient(t, nil, a, image, b).Log("kv").Follow(client.FollowOptions{AllKinds: true})
 	defer f.Close()
-	for i := client.Index(1); i <= 9; i++ {
+	for i := model.Index(1); i <= 9; i++ {
 		r, err := f.Next(ctx)
 		require.NoError(t, err)
 		require.Equal(t, i, r.Index)
@@ -161,7 +162,7 @@ func TestRemovedEntriesAreNotWaitedFor(t *testing.T) {
 	for _, err := range []error{followed, got} {
 		var compacted *client.CompactedError
 		require.ErrorAs(t, err, &compacted)
-		require.Equal(t, client.Index(5), compacted.FirstIndex)
+		require.Equal(t, model.Index(5), compacted.FirstIndex)
 	}
 }
 
@@ -175,7 +176,7 @@ func TestAPollingFollowerLeavesASilentNode(t *testing.T) {
 		client.SetQuiet(c, 100*time.Millisecond)
 		f := c.Log("log").Follow(client.FollowOptions{AllKinds: true})
 		defer f.Close()
-		for got := client.Index(0); got < 6; {
+		for got := model.Index(0); got < 6; {
 			short, cancel := context.WithTimeout(ctx, 20*time.Millisecond)
 			r, err := f.Next(short)
 			cancel()
@@ -213,7 +214,7 @@ func TestAFollowerLeavesASilentNode(t *testing.T) {
 		client.SetQuiet(c, 20*time.Millisecond)
 		f := c.Log("log").Follow(client.FollowOptions{AllKinds: true})
 		defer f.Close()
-		for i := client.Index(1); i <= 6; i++ {
+		for i := model.Index(1); i <= 6; i++ {
 			r, err := f.Next(ctx)
 			require.NoError(t, err)
 			require.Equal(t, i, r.Index)

@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -10,7 +11,7 @@ import (
 // ReportJobs adds jobs that have ended to the metrics of a node. Package stream calls it; see [model.DB]. It needs the
 // right to write the consumer's keys, and fails with ErrUnsupported on a node of release 0.11.
 func (c *Client) ReportJobs(ctx context.Context, report model.JobReport) error {
-	if err := report.Validate(); err != nil {
+	if err := kvop.ValidateJobs(report); err != nil {
 		return err
 	}
 	return c.do(ctx, newRequest(c.opts.Group, rpc.VerbReportJobs, (*rpc.ReportJobsArgs)(&report), &rpc.Empty{}))

@@ -13,6 +13,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
+	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
 // TestNothingIsSentAfterTheTime: a call that has no time left ends without having been sent, so
@@ -146,7 +147,7 @@ func TestWhoGivesUpHasNotAskedAll(t *testing.T) {
 	close(connect)
 	r, err := f.Next(ctx)
 	require.NoError(t, err)
-	require.Equal(t, client.Index(1), r.Index)
+	require.Equal(t, model.Index(1), r.Index)
 
 	early.do(hang)
 	require.ErrorIs(t, abandoned(t, early, 1, func(ctx context.Context) error {

@@ -18,7 +18,7 @@ import (
 
 // PutWith is Put with options. It fails with an *InvalidError that wraps ErrLeaseNotFound if the
 // lease opts.Lease does not exist.
-func (c *Client) PutWith(ctx context.Context, key, value []byte, opts PutOptions) (Revision, error) {
+func (c *Client) PutWith(ctx context.Context, key, value []byte, opts PutOptions) (model.Revision, error) {
 	if err := model.ValidateKey(key); err != nil {
 		return 0, err
 	}
@@ -29,16 +29,16 @@ func (c *Client) PutWith(ctx context.Context, key, value []byte, opts PutOptions
 	err := c.do(ctx, newRequest(c.opts.Group, rpc.VerbPut,
 		&rpc.PutArgs{Key: key, Value: value, Lease: uint64(opts.Lease)}, &result))
 	if err == nil {
-		txscope.NotePut(ctx, c, Revision(result.Revision), key, value)
+		txscope.NotePut(ctx, c, model.Revision(result.Revision), key, value)
 	}
-	return Revision(result.Revision), err
+	return model.Revision(result.Revision), err
 }
 
 // Grant creates a lease and returns its ID. The lease expires once ttl has passed without a renewal
 // ([Client.KeepAlive]). The keys attached to the lease are then deleted. ttl must be at least one
 // second. A lease never expires early. It normally expires less than a second late. Expiry is
 // delayed further while the store cannot commit writes.
-func (c *Client) Grant(ctx context.Context, ttl time.Duration) (LeaseID, error) {
+func (c *Client) Grant(ctx context.Context, ttl time.Duration) (model.LeaseID, error) {
 	id := once.NewLeaseID()
 	// With ErrLeaseExists, only an earlier attempt of this call can have granted the lease.
 	if err := c.grant(ctx, id, ttl, true); err != nil && !errors.Is(err, ErrLeaseExists) {
@@ -49,11 +49,11 @@ func (c *Client) Grant(ctx context.Context, ttl time.Duration) (LeaseID, error) 
 
 // GrantID is like Grant, but uses the given ID, which must not be 0. It fails with an *InvalidError
 // that wraps ErrLeaseExists if the ID is in use.
-func (c *Client) GrantID(ctx context.Context, id LeaseID, ttl time.Duration) error {
+func (c *Client) GrantID(ctx context.Context, id model.LeaseID, ttl time.Duration) error {
 	return c.grant(ctx, id, ttl, false)
 }
 
-func (c *Client) grant(ctx context.Context, id LeaseID, ttl time.Duration, repeatable bool) error {
+func (c *Client) grant(ctx context.Context, id model.LeaseID, ttl time.Duration, repeatable bool) error {
 	if err := errors.Join(session.ValidateLease(id), session.ValidateTTL(ttl)); err != nil {
 		return err
 	}
@@ -75,7 +75,7 @@ func (c *Client) grant(ctx context.Context, id LeaseID, ttl time.Duration, repea
 
 // KeepAlive renews a lease for its full TTL, counted from this call. If the lease does not exist,
 // KeepAlive fails with an *InvalidError that wraps ErrLeaseNotFound.
-func (c *Client) KeepAlive(ctx context.Context, id LeaseID) error {
+func (c *Client) KeepAlive(ctx context.Context, id model.LeaseID) error {
 	missing, err := c.KeepAliveAll(ctx, id)
 	if err == nil && len(missing) > 0 {
 		err = session.LeaseNotFound(id)
@@ -85,7 +85,7 @@ func (c *Client) KeepAlive(ctx context.Context, id LeaseID) error {
 
 // KeepAliveAll renews up to 16,384 leases in one request, and returns the IDs of those
 // that do not exist.
-func (c *Client) KeepAliveAll(ctx context.Context, ids ...LeaseID) (missing []LeaseID, err error) {
+func (c *Client) KeepAliveAll(ctx context.Context, ids ...model.LeaseID) (missing []model.LeaseID, err error) {
 	if err := session.ValidateLeases(ids); err != nil {
 		return nil, err
 	}
@@ -98,11 +98,11 @@ func (c *Client) KeepAliveAll(ctx context.Context, ids ...LeaseID) (missing []Le
 	r.Repeatable = true
 	err = c.do(ctx, r)
 	for _, l := range result.Missing {
-		missing = append(missing, LeaseID(l.ID))
+		missing = append(missing, model.LeaseID(l.ID))
 	}
 	var gaps revisions.Gaps
 	for _, gap := range result.Gaps {
-		gaps = append(gaps, revisions.Gap{Last: Revision(gap.Last), Floor: Revision(gap.Floor)})
+		gaps = append(gaps, revisions.Gap{Last: model.Revision(gap.Last), Floor: model.Revision(gap.Floor)})
 	}
 	revisions.Report(ctx, gaps)
 	return missing, err
@@ -110,7 +110,7 @@ func (c *Client) KeepAliveAll(ctx context.Context, ids ...LeaseID) (missing []Le
 
 // Revoke ends a lease and deletes its keys, at one revision. If the lease does not exist, Revoke
 // fails with an *InvalidError that wraps ErrLeaseNotFound.
-func (c *Client) Revoke(ctx context.Context, id LeaseID) error {
+func (c *Client) Revoke(ctx context.Context, id model.LeaseID) error {
 	if err := session.ValidateLease(id); err != nil {
 		return err
 	}
@@ -120,13 +120,13 @@ func (c *Client) Revoke(ctx context.Context, id LeaseID) error {
 // LeaseStatus returns a lease with its remaining TTL and its keys. If the lease does not exist,
 // LeaseStatus fails with an *InvalidError that wraps ErrLeaseNotFound. More than 32,768 keys or 8 MiB
 // are read in pages, so keys that are attached or deleted during the call may or may not be listed.
-func (c *Client) LeaseStatus(ctx context.Context, id LeaseID) (LeaseStatus, error) {
+func (c *Client) LeaseStatus(ctx context.Context, id model.LeaseID) (model.LeaseStatus, error) {
 	if err := session.ValidateLease(id); err != nil {
-		return LeaseStatus{}, err
+		return model.LeaseStatus{}, err
 	}
 	list, err := c.leases(ctx, id, Linearizable)
 	if err != nil || len(list) == 0 {
-		return LeaseStatus{}, err
+		return model.LeaseStatus{}, err
 	}
 	return list[0], nil
 }
@@ -135,12 +135,12 @@ func (c *Client) LeaseStatus(ctx context.Context, id LeaseID) (LeaseStatus, erro
 // whole store, or write the whole store, sees all leases. Other users see the leases that they own.
 // They also see a lease that has no owner if they may write one of its keys. More than 32,768
 // leases are read in pages, so those that begin or end during the call may or may not be listed.
-func (c *Client) Leases(ctx context.Context) ([]LeaseStatus, error) {
+func (c *Client) Leases(ctx context.Context) ([]model.LeaseStatus, error) {
 	return c.leases(ctx, 0, Linearizable)
 }
 
 // LeasesAt is like Leases, but reads at the given [ReadLevel].
-func (c *Client) LeasesAt(ctx context.Context, level ReadLevel) ([]LeaseStatus, error) {
+func (c *Client) LeasesAt(ctx context.Context, level ReadLevel) ([]model.LeaseStatus, error) {
 	if err := level.Validate(); err != nil {
 		return nil, err
 	}
@@ -148,8 +148,8 @@ func (c *Client) LeasesAt(ctx context.Context, level ReadLevel) ([]LeaseStatus, 
 }
 
 // leases reads all pages of a lease's keys or, if id is 0, of the list of leases.
-func (c *Client) leases(ctx context.Context, id LeaseID, level ReadLevel) ([]LeaseStatus, error) {
-	list := []LeaseStatus{}
+func (c *Client) leases(ctx context.Context, id model.LeaseID, level ReadLevel) ([]model.LeaseStatus, error) {
+	list := []model.LeaseStatus{}
 	args := rpc.LeasesArgs{Lease: uint64(id), ReadLevel: level, Paged: true}
 	for {
 		var page rpc.LeasesResult
@@ -161,7 +161,7 @@ func (c *Client) leases(ctx context.Context, id LeaseID, level ReadLevel) ([]Lea
 		}
 		for _, l := range page.Leases {
 			if l.ID > args.After { // A further page of keys repeats its lease.
-				status := LeaseStatus{ID: LeaseID(l.ID), TTL: l.TTL, Left: l.Left, Owner: l.Owner}
+				status := model.LeaseStatus{ID: model.LeaseID(l.ID), TTL: l.TTL, Left: l.Left, Owner: l.Owner}
 				status.Keys = appendKeysFrom(nil, l.Keys, nil)
 				list = append(list, status)
 			}

@@ -11,6 +11,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/api/session"
+	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
 var leaseExists = fail(rpc.Error{Code: rpc.CodeLeaseExists, Field: "lease"})
@@ -51,7 +52,7 @@ func TestARenewalIsRepeatedAndReportsAMissingLease(t *testing.T) {
 	require.ErrorIs(t, c.KeepAlive(ctx, 7), client.ErrLeaseNotFound)
 	gone, err := c.KeepAliveAll(ctx, 6, 7)
 	require.NoError(t, err)
-	require.Equal(t, []client.LeaseID{7}, gone)
+	require.Equal(t, []model.LeaseID{7}, gone)
 	require.Equal(t, []rpc.LeaseID{{ID: 6}, {ID: 7}}, (<-requests).Leases)
 	require.ErrorContains(t, c.KeepAlive(ctx, 7), "its end")
 }
@@ -62,7 +63,7 @@ func TestLeasesTravel(t *testing.T) {
 	exchange(t, &put, &rpc.PutResult{Revision: 9}, func(c *client.Client) {
 		revision, err := c.PutWith(ctx, key, value, client.PutOptions{Lease: 7})
 		require.NoError(t, err)
-		require.Equal(t, client.Revision(9), revision)
+		require.Equal(t, model.Revision(9), revision)
 	})
 	require.Equal(t, rpc.PutArgs{Key: key, Value: value, Lease: 7}, put)
 
@@ -75,7 +76,7 @@ func TestLeasesTravel(t *testing.T) {
 	exchange(t, &status, &rpc.LeasesResult{Leases: []rpc.Lease{lease}}, func(c *client.Client) {
 		got, err := c.LeaseStatus(ctx, 7)
 		require.NoError(t, err)
-		require.Equal(t, client.LeaseStatus{ID: 7, TTL: time.Minute, Left: time.Second, Keys: [][]byte{key}}, got)
+		require.Equal(t, model.LeaseStatus{ID: 7, TTL: time.Minute, Left: time.Second, Keys: [][]byte{key}}, got)
 	})
 	require.EqualValues(t, 7, status.Lease)
 }
@@ -94,7 +95,7 @@ func TestAWriteOfASessionIsRepeatedWithItsSequence(t *testing.T) {
 	c := newClient(t, nil, n)
 	revision, err := c.Put(session.With(ctx, write), key, value)
 	require.NoError(t, err)
-	require.Equal(t, client.Revision(9), revision)
+	require.Equal(t, model.Revision(9), revision)
 	for range 3 {
 		require.Equal(t, write, <-writes)
 	}
@@ -137,7 +138,7 @@ func TestLeasesAndTheirKeysAreCollectedFromPages(t *testing.T) {
 	}
 	list, err := c.Leases(ctx)
 	require.NoError(t, err)
-	require.Equal(t, []client.LeaseStatus{{ID: 1}, {ID: 2}, {ID: 3}}, list)
+	require.Equal(t, []model.LeaseStatus{{ID: 1}, {ID: 2}, {ID: 3}}, list)
 	for after := range uint64(3) {
 		require.Equal(t, after, (<-asked).After)
 	}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
+	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
 // MaxRequestBytes limits the total size of a request. A second limit applies to each log entry: it
@@ -36,7 +37,7 @@ func sizeOf(t Txn) int {
 	for i := range t.Compares {
 		bytes += len(t.Compares[i].Key) + len(t.Compares[i].To) + len(t.Compares[i].Value)
 	}
-	for _, ops := range [2][]Op{t.Success, t.Failure} {
+	for _, ops := range [2][]model.Op{t.Success, t.Failure} {
 		for i := range ops {
 			bytes += len(ops[i].Key) + len(ops[i].Value) + len(ops[i].Stream)
 			for _, h := range ops[i].Headers {

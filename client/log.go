@@ -12,26 +12,9 @@ import (
 
 // Aliases of the log types in package kv/model, which documents them. Package kv uses the same types.
 type (
-	Kind           = model.Kind
-	Record         = model.Record
-	Appended       = model.Appended
-	Ack            = model.Ack
 	AppendOptions  = model.AppendOptions
 	FollowOptions  = model.FollowOptions
 	CompactedError = model.CompactedError
-)
-
-// The kinds of entries, and the acknowledgement levels of an append; see package kv/model.
-const (
-	KindEmpty         = model.KindEmpty
-	KindData          = model.KindData
-	KindConfiguration = model.KindConfiguration
-	KindTrim          = model.KindTrim
-	KindFormat        = model.KindFormat
-
-	AckQuorum = model.AckQuorum
-	AckLeader = model.AckLeader
-	AckAll    = model.AckAll
 )
 
 // Log is a handle to one of the cluster's logs. A Log is safe for concurrent use. Like kv.Log, it
@@ -55,27 +38,27 @@ func (l *Log) newRequest(verb rpc.Verb, args, result rpc.Message) request {
 }
 
 // Append appends an entry and returns once a quorum has it on disk.
-func (l *Log) Append(ctx context.Context, body []byte) (Appended, error) {
+func (l *Log) Append(ctx context.Context, body []byte) (model.Appended, error) {
 	return l.AppendWith(ctx, body, AppendOptions{})
 }
 
 // AppendWith is Append with options. The result's Ack field reports the acknowledgement level that
 // the entry reached: on disk at the leader, at a quorum or at all voters.
-func (l *Log) AppendWith(ctx context.Context, body []byte, opts AppendOptions) (Appended, error) {
+func (l *Log) AppendWith(ctx context.Context, body []byte, opts AppendOptions) (model.Appended, error) {
 	if err := checkSize("entry", MaxRequestBytes, len(body)); err != nil {
-		return Appended{}, err
+		return model.Appended{}, err
 	}
 	var result rpc.AppendResult
 	if err := l.client.do(ctx, l.newRequest(rpc.VerbAppend,
 		&rpc.AppendArgs{Body: body, Ack: uint8(opts.Ack)}, &result)); err != nil {
-		return Appended{}, err
+		return model.Appended{}, err
 	}
-	return Appended{
-		Index:    Index(result.Index),
+	return model.Appended{
+		Index:    model.Index(result.Index),
 		Term:     result.Term,
 		Position: result.Position,
 		Length:   result.Length,
-		Ack:      Ack(result.Ack),
+		Ack:      model.Ack(result.Ack),
 	}, nil
 }
 
@@ -90,7 +73,7 @@ const entryOverhead = 72
 // of overhead per entry. The batch is not atomic: after ErrUncertain, the log may contain only the first
 // entries of the batch. If the node's release is too old for batches, the client sends the entries
 // one at a time, so other entries can appear between them.
-func (l *Log) AppendBatch(ctx context.Context, bodies [][]byte, opts AppendOptions) ([]Appended, error) {
+func (l *Log) AppendBatch(ctx context.Context, bodies [][]byte, opts AppendOptions) ([]model.Appended, error) {
 	if len(bodies) == 0 || len(bodies) > maxBatchEntries {
 		return nil, &InvalidError{
 			Field:   "entries",
@@ -110,14 +93,14 @@ func (l *Log) AppendBatch(ctx context.Context, bodies [][]byte, opts AppendOptio
 	if err != nil {
 		return nil, err
 	}
-	all := make([]Appended, len(result.Places))
+	all := make([]model.Appended, len(result.Places))
 	for i, at := range result.Places {
-		all[i] = Appended{
-			Index:    Index(result.Index) + Index(i),
+		all[i] = model.Appended{
+			Index:    model.Index(result.Index) + model.Index(i),
 			Term:     result.Term,
 			Position: at.Position,
 			Length:   at.Length,
-			Ack:      Ack(result.Ack),
+			Ack:      model.Ack(result.Ack),
 		}
 	}
 	return all, nil
@@ -125,14 +108,14 @@ func (l *Log) AppendBatch(ctx context.Context, bodies [][]byte, opts AppendOptio
 
 // Get returns a committed entry. It returns a *CompactedError if every reachable node has trimmed
 // the entry, and ErrNoEntry if the log has not reached the index.
-func (l *Log) Get(ctx context.Context, index Index) (Record, error) {
+func (l *Log) Get(ctx context.Context, index model.Index) (model.Record, error) {
 	if index == 0 {
-		return Record{}, &InvalidError{Field: "index", Problem: "expected 1 or more, found 0"}
+		return model.Record{}, &InvalidError{Field: "index", Problem: "expected 1 or more, found 0"}
 	}
 	var result rpc.Record
 	if err := l.client.do(ctx, l.newRequest(rpc.VerbLogGet,
 		&rpc.LogGetArgs{Index: uint64(index)}, &result)); err != nil {
-		return Record{}, err
+		return model.Record{}, err
 	}
 	return recordFrom(result), nil
 }
@@ -143,17 +126,17 @@ func (l *Log) Get(ctx context.Context, index Index) (Record, error) {
 //
 // Trim fails with ErrNoEntry if "first" is greater than the commit index plus 1. Trimming what is
 // already trimmed does nothing, so the call can be repeated after ErrUncertain.
-func (l *Log) Trim(ctx context.Context, first Index) error {
+func (l *Log) Trim(ctx context.Context, first model.Index) error {
 	r := l.newRequest(rpc.VerbTrim, &rpc.TrimArgs{First: uint64(first)}, &rpc.Empty{})
 	r.Repeatable = true
 	return l.client.do(ctx, r)
 }
 
-func recordFrom(r rpc.Record) Record {
-	return Record{
-		Index:    Index(r.Index),
+func recordFrom(r rpc.Record) model.Record {
+	return model.Record{
+		Index:    model.Index(r.Index),
 		Term:     r.Term,
-		Kind:     Kind(r.Kind),
+		Kind:     model.Kind(r.Kind),
 		Position: r.Position,
 		Time:     time.Unix(0, r.Time),
 		Body:     r.Body,

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
+	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
 // ErrConfigurationChanged means that a conditional membership change was refused, because the
@@ -89,10 +90,10 @@ func (c *Client) members(ctx context.Context, group string, leader bool) (Member
 		Leader:        result.Leader,
 		Term:          result.Term,
 		Members:       membersFrom(result.Members),
-		Configuration: ConfigurationID{Index(result.SeenIndex), result.SeenTerm},
+		Configuration: ConfigurationID{model.Index(result.SeenIndex), result.SeenTerm},
 		Joint:         result.Joint,
 		Committed:     result.Committed,
-		Last:          Index(result.Last),
+		Last:          model.Index(result.Last),
 	}
 	for _, member := range m.Members {
 		c.learn(member.ID, member.Client)

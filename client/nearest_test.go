@@ -8,6 +8,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
+	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
 // readAnywhere answers reads as a replica does that serves those of any replica only.
@@ -95,7 +96,7 @@ func TestATransactionThatReadsIsRepeated(t *testing.T) {
 	n.do(n.cutting, give(&rpc.TxnResult{Revision: 4, Applied: 7}))
 	got, err := newClient(t, nil, n).Txn(ctx, client.Do(client.Get(key)))
 	require.NoError(t, err)
-	require.Equal(t, client.TxnResult{Revision: 4, Applied: 7}, got)
+	require.Equal(t, model.TxnResult{Revision: 4, Applied: 7}, got)
 }
 
 // TestAReadThatIsGivenUpSaysNothingOfTheNode: a caller that asks two clients and takes the first

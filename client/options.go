@@ -89,8 +89,8 @@ const (
 	Any ReadFrom = 1
 )
 
-// Validate returns an error that lists all invalid options, or nil.
-func (o Options) Validate() error {
+// validate returns an error that lists all invalid options, or nil.
+func (o Options) validate() error {
 	faults := []error{o.loadSecret()}
 	if len(o.Endpoints) == 0 {
 		faults = append(faults, errors.New("client: Options.Endpoints: expected at least one host:port, found none"))

@@ -7,12 +7,9 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
-// Problem is something about a cluster that needs an operator's attention; see [model.Problem].
-type Problem = model.Problem
-
 // Problems asks all nodes for their problems, and returns the list that "ledgerkv status" prints, the most severe
 // problem first. The list is empty if the cluster is healthy. Problems waits and fails as [Client.Status] does.
-func (c *Client) Problems(ctx context.Context) ([]Problem, error) {
+func (c *Client) Problems(ctx context.Context) ([]model.Problem, error) {
 	nodes, err := c.Status(ctx)
 	if err != nil {
 		return nil, err

@@ -8,9 +8,6 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
-// GroupRecovery is the request of [Client.RecoverGroup].
-type GroupRecovery = model.GroupRecovery
-
 // RecoverGroup restarts a store or a log that is on only some nodes and has lost its majority for good. The group
 // continues from the most advanced replica that [Client.Status] finds, and gets a new ID. As after
 // [Client.DropGroup], a Client or Log that has used the old group fails with ErrNoGroup, so create a new one.
@@ -18,7 +15,7 @@ type GroupRecovery = model.GroupRecovery
 // RecoverGroup blocks while the node copies its replica. It returns an *InvalidError if AcceptLoss is not set, if
 // the group has a majority, or if no replica survives. After ErrUncertain, [Client.Cluster] shows whether the group
 // has a new ID. It needs the same majority and right as DropGroup.
-func (c *Client) RecoverGroup(ctx context.Context, r GroupRecovery) (GroupInfo, error) {
+func (c *Client) RecoverGroup(ctx context.Context, r model.GroupRecovery) (GroupInfo, error) {
 	nodes, err := c.briefStatus(ctx)
 	if err != nil {
 		return GroupInfo{}, err

@@ -11,12 +11,6 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
-// GroupRestore is the request of [Client.RestoreGroup].
-type GroupRestore = model.GroupRestore
-
-// RestoredState is part of the result of [Client.RestoreGroup].
-type RestoredState = model.RestoredState
-
 // RestoreGroup creates a store or a log from the cluster's own archive, while the cluster runs. The new group has
 // the keys, leases, quotas, streams, consumers and jobs that the group r.From had at r.Time, and its settings and
 // number of replicas. With r.Replace, it takes the place of the group r.Name, which serves until then. The result's
@@ -30,7 +24,7 @@ type RestoredState = model.RestoredState
 // repeated, which loses no write. After any other error, nothing was done. That includes ErrGroupExists, and an
 // *InvalidError for a missing archive or key, for a time that no backup covers, or for an archive that can't prove
 // that it has all of the group; see r.AcceptLoss.
-func (c *Client) RestoreGroup(ctx context.Context, r GroupRestore) (GroupInfo, error) {
+func (c *Client) RestoreGroup(ctx context.Context, r model.GroupRestore) (GroupInfo, error) {
 	var info rpc.GroupInfo
 	args := (*rpc.RestoreGroupArgs)(&r)
 	if err := c.callCluster(ctx, args.Verb(), args, &info); err != nil {

@@ -13,6 +13,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/base/clock"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
+	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
 var (
@@ -24,11 +25,11 @@ func TestARestoreMayTakeHours(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		const reports = 40
-		request := client.GroupRestore{Name: "kv", From: "acme", Time: time.Unix(1e9, 1)}
+		request := model.GroupRestore{Name: "kv", From: "acme", Time: time.Unix(1e9, 1)}
 		slowly := func(ctx context.Context, call *rpc.Call) (rpc.Message, error) {
 			var args rpc.RestoreGroupArgs
 			assert.NoError(t, call.Decode(&args))
-			assert.Equal(t, request, client.GroupRestore(args))
+			assert.Equal(t, request, model.GroupRestore(args))
 			for range reports {
 				assert.NoError(t, call.Send(ctx, loading))
 				assert.NoError(t, clock.Sleep(ctx, 3*time.Minute))
@@ -73,7 +74,7 @@ func TestAnUnansweredRestoreIsNotRepeated(t *testing.T) {
 				n.do(sendParts(end(n), loading), sendParts(give(nil), restored))
 				ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 				defer cancel()
-				_, err := newClient(t, nil, n).RestoreGroup(ctx, client.GroupRestore{Name: "kv"})
+				_, err := newClient(t, nil, n).RestoreGroup(ctx, model.GroupRestore{Name: "kv"})
 				requireOnlyUncertain(t, err)
 				require.Equal(t, 1, n.count())
 				require.Equal(t, name == "the context ends", ctx.Err() != nil)
@@ -86,7 +87,7 @@ func TestAnUnknownVerbIsUnsupported(t *testing.T) {
 	t.Parallel()
 	answer := rpc.Error{Code: rpc.CodeUnsupported, Field: "verb", Problem: "this node does not know verb(43); upgrade it"}
 	c := newClient(t, nil, newNode(t, "a", fail(answer)))
-	_, err := c.RestoreGroup(t.Context(), client.GroupRestore{Name: "acme"})
+	_, err := c.RestoreGroup(t.Context(), model.GroupRestore{Name: "acme"})
 	require.ErrorIs(t, err, client.ErrUnsupported)
 	require.ErrorContains(t, err, "upgrade it")
 }
@@ -100,7 +101,7 @@ func TestANodeOfThePreviousReleaseMakesNoCopyThatShouldBePaused(t *testing.T) {
 		}
 		return nil, call.Send(ctx, restored)
 	}
-	for request, want := range map[client.GroupRestore]error{
+	for request, want := range map[model.GroupRestore]error{
 		{Name: "kv", From: "acme"}:               client.ErrUnsupported,
 		{Name: "kv", From: "acme@7"}:             client.ErrUnsupported,
 		{Name: "kv", From: "acme", Resume: true}: nil,

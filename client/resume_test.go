@@ -54,7 +54,7 @@ func changeAt(revision, upTo uint64) *rpc.WatchPart {
 func progressTo(revision uint64) *rpc.WatchPart { return &rpc.WatchPart{Revision: revision} }
 
 // watchScript returns the batches of a watch that ends with endScript.
-func watchScript(t *testing.T, c *client.Client, opts client.WatchOptions) (batches []client.WatchBatch) {
+func watchScript(t *testing.T, c *client.Client, opts client.WatchOptions) (batches []model.WatchBatch) {
 	for batch, err := range c.Watch(ctx, opts) {
 		if err != nil {
 			require.ErrorContains(t, err, "its end")
@@ -68,7 +68,7 @@ func watchScript(t *testing.T, c *client.Client, opts client.WatchOptions) (batc
 
 func TestAWatchResumesAfterTheHighestRevisionReported(t *testing.T) {
 	t.Parallel()
-	for progress, want := range map[bool][]client.Revision{false: {7, 11}, true: {4, 7, 9, 10, 11}} {
+	for progress, want := range map[bool][]model.Revision{false: {7, 11}, true: {4, 7, 9, 10, 11}} {
 		requests, leave := make(chan rpc.WatchArgs, 8), code(rpc.CodeUnavailable)
 		n := newNode(t, "a",
 			noting(requests, sendParts(leave, progressTo(4))),
@@ -77,7 +77,7 @@ func TestAWatchResumesAfterTheHighestRevisionReported(t *testing.T) {
 			noting(requests, sendParts(leave, progressTo(6))), // a replica that lags
 			noting(requests, sendParts(endScript, progressTo(10), changeAt(11, 11))))
 		opts := client.WatchOptions{Prefix: []byte("k"), Revision: 5, Previous: !progress, Progress: progress}
-		var got []client.Revision
+		var got []model.Revision
 		for _, batch := range watchScript(t, newClient(t, nil, n), opts) {
 			got = append(got, batch.Revision)
 		}
@@ -97,8 +97,8 @@ func TestAWatchJoinsThePartsOfABatch(t *testing.T) {
 	n := newNode(t, "a", sendParts(endScript,
 		&rpc.WatchPart{Events: []rpc.Event{{Item: rpc.Item(gone), Deleted: true, Previous: (*rpc.Item)(&old)}}},
 		&rpc.WatchPart{Events: []rpc.Event{{Item: rpc.Item(put)}}, Revision: 3}))
-	events := []client.Event{{Item: gone, Deleted: true, Previous: &old}, {Item: put}}
-	require.Equal(t, []client.WatchBatch{{Revision: 3, Events: events}},
+	events := []model.Event{{Item: gone, Deleted: true, Previous: &old}, {Item: put}}
+	require.Equal(t, []model.WatchBatch{{Revision: 3, Events: events}},
 		watchScript(t, newClient(t, nil, n), client.WatchOptions{Revision: 1, Previous: true}))
 }
 
@@ -205,7 +205,7 @@ func TestAFollowerResumesAtTheNextEntryAndDropsRepeatedOnes(t *testing.T) {
 		noting(requests, sendParts(endScript, &rpc.LogPart{Records: entries(4, 8), Commit: 9})))
 	f := newClient(t, nil, n).Log("log").Follow(client.FollowOptions{})
 	defer f.Close()
-	for _, want := range []client.Index{1, 2, 3, 4, 6, 7} {
+	for _, want := range []model.Index{1, 2, 3, 4, 6, 7} {
 		record, err := f.Next(ctx)
 		require.NoError(t, err)
 		require.Equal(t, want, record.Index)

@@ -55,7 +55,7 @@ func TestAWriteMayTakeLong(t *testing.T) {
 		n.do(after(late, give(&rpc.PutResult{Revision: 7})))
 		revision, err := newClient(t, func(o *client.Options) { o.AttemptTimeout = 2 * time.Second }, n).Put(ctx, key, value)
 		require.NoError(t, err)
-		require.Equal(t, client.Revision(7), revision)
+		require.Equal(t, model.Revision(7), revision)
 		require.Equal(t, 1, n.count(), "it was sent once")
 	})
 }
@@ -75,13 +75,13 @@ func TestAHashMayTakeLong(t *testing.T) {
 		n := newPipeNode(t, "a", slow, slow, slow)
 		long, cancel := context.WithTimeout(ctx, time.Hour)
 		defer cancel()
-		hash, err := newClient(t, func(*client.Options) {}, n).HashAt(long, n.address, client.Latest)
+		hash, err := newClient(t, func(*client.Options) {}, n).HashAt(long, n.address, model.Latest)
 		require.NoError(t, err, "the context's deadline applies")
-		require.Equal(t, client.Revision(7), hash.Revision)
+		require.Equal(t, model.Revision(7), hash.Revision)
 
 		for limit, want := range map[time.Duration]error{2 * time.Minute: nil, 20 * time.Second: client.ErrUnavailable} {
 			c := newClient(t, func(o *client.Options) { o.RetryTimeout = limit }, n)
-			_, err := c.HashAt(long, n.address, client.Latest)
+			_, err := c.HashAt(long, n.address, model.Latest)
 			require.ErrorIs(t, err, want, "RetryTimeout %v", limit)
 		}
 	})
@@ -103,7 +103,7 @@ func TestAReadMayTakeLong(t *testing.T) {
 			item, err := newClient(t, func(o *client.Options) { o.AttemptTimeout = time.Second }, a, b).Get(ctx, key)
 			require.ErrorIs(t, err, test.is)
 			if err == nil {
-				require.Equal(t, client.Item{Key: key, Value: value, ModRevision: 3}, item)
+				require.Equal(t, model.Item{Key: key, Value: value, ModRevision: 3}, item)
 			}
 		}
 	})

@@ -18,7 +18,7 @@ import (
 
 // ConfigurationID identifies the log entry that holds a group's membership.
 type ConfigurationID struct {
-	Index Index
+	Index model.Index
 	Term  uint64
 }
 
@@ -35,7 +35,7 @@ type Members struct {
 	Configuration    ConfigurationID
 	Joint, Committed bool
 	// Last is the index of the last entry in the group's log on the responding node.
-	Last Index
+	Last model.Index
 }
 
 // Member is one member of a group.
@@ -98,14 +98,14 @@ type GroupStatus struct {
 	Leader string
 	// Commit is the last index that this node knows to be committed. Applied is the last index that
 	// the node has applied. Synced is the last index that is durable on its disk.
-	Commit  Index
-	Applied Index
-	Synced  Index
+	Commit  model.Index
+	Applied model.Index
+	Synced  model.Index
 	// First and Last are the indexes of the first and last entry in the replica's log. Position is
 	// the byte position at which the log ends. Checksum is a cumulative checksum of all entries up
 	// to that position.
-	First    Index
-	Last     Index
+	First    model.Index
+	Last     model.Index
 	Position uint64
 	Checksum uint32
 	// Ready is true if the replica is the leader and has applied every entry of earlier leaders.
@@ -117,8 +117,8 @@ type GroupStatus struct {
 	// Machine is the name of a store's engine, such as "pebble". For a log, Machine is empty, and
 	// Revision and Compacted are 0.
 	Machine   string
-	Revision  Revision
-	Compacted Revision
+	Revision  model.Revision
+	Compacted model.Revision
 	// Format is the group's active entry format (docs/operations/upgrading.md).
 	Format uint32
 	// Unready explains why the replica fails the node's readiness check (/readyz). It is empty if
@@ -313,11 +313,11 @@ func (c *Client) statusOf(ctx context.Context, e *endpoint) NodeStatus {
 			Role:      g.Role,
 			Term:      g.Term,
 			Leader:    g.Leader,
-			Commit:    Index(g.Commit),
-			Applied:   Index(g.Applied),
-			Synced:    Index(g.Synced),
-			First:     Index(g.First),
-			Last:      Index(g.Last),
+			Commit:    model.Index(g.Commit),
+			Applied:   model.Index(g.Applied),
+			Synced:    model.Index(g.Synced),
+			First:     model.Index(g.First),
+			Last:      model.Index(g.Last),
 			Position:  g.Position,
 			Checksum:  g.Checksum,
 			Ready:     g.Ready,
@@ -326,8 +326,8 @@ func (c *Client) statusOf(ctx context.Context, e *endpoint) NodeStatus {
 			Machine:   g.Engine,
 			Format:    g.Format,
 			Unready:   g.Unready,
-			Revision:  Revision(g.Revision),
-			Compacted: Revision(g.Compacted),
+			Revision:  model.Revision(g.Revision),
+			Compacted: model.Revision(g.Compacted),
 			Members:   membersFrom(g.Members),
 		})
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc/retry"
 	"github.com/ledgerkv/ledgerkv/internal/api/streams/openbatch"
@@ -13,7 +14,7 @@ import (
 )
 
 // Stream returns the named stream of the client's store. The stream need not exist.
-func (c *Client) Stream(name string) *Stream { return model.NewStream(c, name) }
+func (c *Client) Stream(name string) *model.Stream { return model.NewStream(c, name) }
 
 // ReadStream returns a page of a stream's messages; see [model.DB]. While waiting for a message,
 // the client moves to another node if the current node fails or falls behind. Options.RetryTimeout
@@ -21,14 +22,14 @@ func (c *Client) Stream(name string) *Stream { return model.NewStream(c, name) }
 //
 // ReadStream's errors include ErrNoStream, ErrStreamDeleted, ErrRestored and *OffsetError. It fails
 // with ErrUnsupported if the nodes run a version without streams.
-func (c *Client) ReadStream(ctx context.Context, name string, opts StreamReadOptions) (StreamPage, error) {
-	if err := errors.Join(model.ValidateStream(name), opts.Validate()); err != nil {
-		return StreamPage{}, err
+func (c *Client) ReadStream(ctx context.Context, name string, opts model.StreamReadOptions) (model.StreamPage, error) {
+	if err := errors.Join(model.ValidateStream(name), kvop.ValidateStreamRead(opts)); err != nil {
+		return model.StreamPage{}, err
 	}
 	store := openbatch.Store{Group: c.opts.Group, Cluster: boundCluster{c}}
 	steps, err := openbatch.BeforeRead(ctx, store, name, opts.Wait > 0)
 	if err != nil {
-		return StreamPage{}, err
+		return model.StreamPage{}, err
 	}
 	args := rpc.ReadStreamArgs{Stream: name, StreamReadOptions: opts, AnyReplica: c.opts.ReadFrom == Any}
 	began := time.Now()
@@ -45,18 +46,18 @@ func (c *Client) ReadStream(ctx context.Context, name string, opts StreamReadOpt
 			page = rpc.StreamPage{}
 			limitWait(c.briefWait())
 			if err := c.do(ctx, c.newRead(args.Level, rpc.VerbReadStream, &args, &page)); err != nil {
-				return StreamPage{}, err
+				return model.StreamPage{}, err
 			}
 		}
 		if len(page.Messages) > 0 || opts.Wait == 0 {
 			c.nameStore(page.Messages)
-			return StreamPage(page), nil
+			return model.StreamPage(page), nil
 		}
 		if err := steps.Err(); err != nil {
-			return StreamPage{}, err
+			return model.StreamPage{}, err
 		}
 		if time.Since(began) >= opts.Wait {
-			return StreamPage(page), nil
+			return model.StreamPage(page), nil
 		}
 		// The next request continues this read, in the same generation and from a state at least as
 		// new.
@@ -66,7 +67,7 @@ func (c *Client) ReadStream(ctx context.Context, name string, opts StreamReadOpt
 }
 
 // nameStore sets Message.Store, which is not sent.
-func (c *Client) nameStore(messages []Message) {
+func (c *Client) nameStore(messages []model.Message) {
 	for i := range messages {
 		messages[i].Store = c.opts.Group
 	}
@@ -83,7 +84,7 @@ func (c *Client) briefWait() time.Duration {
 // REQUIRES: args.Level is from AtLeastIndex.
 func (c *Client) awaitMessages(ctx context.Context, args rpc.ReadStreamArgs, page *rpc.StreamPage) bool {
 	// A node that is cut off would spend the whole wait on reaching the level. So the page is checked instead.
-	applied := Index(args.Level.Bound)
+	applied := model.Index(args.Level.Bound)
 	args.Level = Local
 	return c.waitAtOneNode(ctx, args.Wait, rpc.VerbReadStream, &args, page) && page.Applied >= applied
 }
@@ -116,14 +117,14 @@ func (c *Client) waitAtOneNode(ctx context.Context, wait time.Duration, verb rpc
 // Streams returns a page of the store's streams, sorted by name. Rights on keys also apply to
 // stream names. The client's user therefore needs the right to read all keys that begin with
 // opts.Prefix. Streams fails with ErrUnsupported if the nodes run a version without streams.
-func (c *Client) Streams(ctx context.Context, opts StreamListOptions) (StreamList, error) {
-	if err := opts.Validate(); err != nil {
-		return StreamList{}, err
+func (c *Client) Streams(ctx context.Context, opts model.StreamListOptions) (model.StreamList, error) {
+	if err := kvop.ValidateStreamList(opts); err != nil {
+		return model.StreamList{}, err
 	}
 	var list rpc.StreamList
 	args := rpc.StreamsArgs{StreamListOptions: opts, AnyReplica: c.opts.ReadFrom == Any}
 	if err := c.do(ctx, c.newRead(opts.Level, rpc.VerbStreams, &args, &list)); err != nil {
-		return StreamList{}, err
+		return model.StreamList{}, err
 	}
-	return StreamList(list), nil
+	return model.StreamList(list), nil
 }

@@ -6,25 +6,27 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/api/streams/openbatch"
+	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
 // WaitStreams blocks until one of opts.Cursors has something to read, or for opts.Wait, and reports
 // which cursors are ready. With opts.MaxBytes, it also returns their messages, and can fail as ReadStream does.
-// A deleted stream does not fail the call; see [StreamCursor]. The wait moves to another node as that of ReadStream
+// A deleted stream does not fail the call; see [model.StreamCursor]. The wait moves to another node as that of ReadStream
 // does. The client's user needs the right to read every stream.
 //
 // WaitStreams fails with ErrRestored if opts.Seen was lost.
-func (c *Client) WaitStreams(ctx context.Context, opts StreamWaitOptions) (StreamWaitResult, error) {
-	if err := opts.Validate(); err != nil {
-		return StreamWaitResult{}, err
+func (c *Client) WaitStreams(ctx context.Context, opts model.StreamWaitOptions) (model.StreamWaitResult, error) {
+	if err := kvop.ValidateStreamWait(opts); err != nil {
+		return model.StreamWaitResult{}, err
 	}
 	store := openbatch.Store{Group: c.opts.Group, Cluster: boundCluster{c}}
 	name := func(i int) string { return opts.Cursors[i].Stream }
 	steps, err := openbatch.BeforeWait(ctx, store, len(opts.Cursors), name, opts.Wait > 0)
 	if err != nil {
-		return StreamWaitResult{}, err
+		return model.StreamWaitResult{}, err
 	}
 	args := rpc.WaitStreamsArgs{StreamWaitOptions: opts, AnyReplica: c.opts.ReadFrom == Any}
 	began := time.Now()
@@ -42,17 +44,17 @@ func (c *Client) WaitStreams(ctx context.Context, opts StreamWaitOptions) (Strea
 			answer = rpc.WaitStreamsResult{}
 			limitWait(c.briefWait())
 			if err := c.do(ctx, c.newRead(args.Level, rpc.VerbWaitStreams, &args, &answer)); err != nil {
-				return StreamWaitResult{}, err
+				return model.StreamWaitResult{}, err
 			}
 		}
 		if len(answer.Ready) > 0 || opts.Wait == 0 {
-			return c.completeWait(opts, StreamWaitResult(answer))
+			return c.completeWait(opts, model.StreamWaitResult(answer))
 		}
 		if err := steps.Err(); err != nil {
-			return StreamWaitResult{}, err
+			return model.StreamWaitResult{}, err
 		}
 		if time.Since(began) >= opts.Wait {
-			return StreamWaitResult(answer), nil
+			return model.StreamWaitResult(answer), nil
 		}
 		args.Level = AtLeastIndex(answer.Applied)
 	}
@@ -60,15 +62,17 @@ func (c *Client) WaitStreams(ctx context.Context, opts StreamWaitOptions) (Strea
 
 // awaitCursors is awaitMessages for many streams.
 func (c *Client) awaitCursors(ctx context.Context, args rpc.WaitStreamsArgs, answer *rpc.WaitStreamsResult) bool {
-	applied := Index(args.Level.Bound)
+	applied := model.Index(args.Level.Bound)
 	args.Level = Local
 	return c.waitAtOneNode(ctx, args.Wait, rpc.VerbWaitStreams, &args, answer) && answer.Applied >= applied
 }
 
 // completeWait checks a node's answer, and adds what the node has left out.
-func (c *Client) completeWait(opts StreamWaitOptions, result StreamWaitResult) (StreamWaitResult, error) {
+func (c *Client) completeWait(
+	opts model.StreamWaitOptions, result model.StreamWaitResult,
+) (model.StreamWaitResult, error) {
 	if err := checkIndexes(result, len(opts.Cursors)); err != nil {
-		return StreamWaitResult{}, err
+		return model.StreamWaitResult{}, err
 	}
 	for i := range result.Fetched {
 		f := &result.Fetched[i]
@@ -79,7 +83,7 @@ func (c *Client) completeWait(opts StreamWaitOptions, result StreamWaitResult) (
 }
 
 // checkIndexes refuses an answer whose indexes would make the caller panic.
-func checkIndexes(result StreamWaitResult, cursors int) error {
+func checkIndexes(result model.StreamWaitResult, cursors int) error {
 	last := 0
 	for _, i := range result.Ready {
 		last = max(last, i)
@@ -94,7 +98,7 @@ func checkIndexes(result StreamWaitResult, cursors int) error {
 }
 
 // addCursor fills in the fields of f that only repeat its cursor, and so are not sent.
-func addCursor(f *StreamFetch, cursor StreamCursor) {
+func addCursor(f *model.StreamFetch, cursor model.StreamCursor) {
 	for i := range f.Messages {
 		f.Messages[i].Stream = cursor.Stream
 	}

@@ -41,7 +41,7 @@ func TestPutTravels(t *testing.T) {
 	group := exchange(t, &args, &rpc.PutResult{Revision: 9}, func(c *client.Client) {
 		revision, err := c.Put(ctx, key, value)
 		require.NoError(t, err)
-		require.Equal(t, client.Revision(9), revision)
+		require.Equal(t, model.Revision(9), revision)
 	})
 	require.Equal(t, rpc.PutArgs{Key: key, Value: value}, args)
 	require.Equal(t, "kv", group)
@@ -50,12 +50,12 @@ func TestPutTravels(t *testing.T) {
 func TestGetTravels(t *testing.T) {
 	t.Parallel()
 	var args rpc.GetArgs
-	item := client.Item{Key: key, Value: value, CreateRevision: 1, ModRevision: 2, Version: 3, Lease: 4}
+	item := model.Item{Key: key, Value: value, CreateRevision: 1, ModRevision: 2, Version: 3, Lease: 4}
 	exchange(t, &args, &rpc.GetResult{Found: true, GetResult: model.GetResult{Item: item, Revision: 5, Applied: 6}}, func(c *client.Client) {
 		got, err := c.GetWith(ctx, key, client.GetOptions{Level: client.Local, Revision: 5})
 		require.NoError(t, err)
-		require.Equal(t, client.GetResult{Revision: 5, Applied: 6,
-			Item: client.Item{Key: key, Value: value, CreateRevision: 1, ModRevision: 2, Version: 3, Lease: 4}}, got)
+		require.Equal(t, model.GetResult{Revision: 5, Applied: 6,
+			Item: model.Item{Key: key, Value: value, CreateRevision: 1, ModRevision: 2, Version: 3, Lease: 4}}, got)
 	})
 	require.Equal(t, rpc.GetArgs{Key: key, GetOptions: model.GetOptions{Revision: 5, Level: model.Local}}, args)
 	exchange(t, &args, &rpc.GetResult{GetResult: model.GetResult{Revision: 9}}, func(c *client.Client) {
@@ -66,22 +66,22 @@ func TestGetTravels(t *testing.T) {
 	exchange(t, &args, &rpc.GetResult{GetResult: model.GetResult{Revision: 5, Applied: 6}}, func(c *client.Client) {
 		got, err := c.GetWith(ctx, key, client.GetOptions{})
 		require.ErrorIs(t, err, client.ErrNotFound)
-		require.Equal(t, client.GetResult{Revision: 5, Applied: 6}, got)
+		require.Equal(t, model.GetResult{Revision: 5, Applied: 6}, got)
 	})
 }
 
 func TestDeleteTravels(t *testing.T) {
 	t.Parallel()
 	result := &rpc.DeleteResult{Revision: 5, Deleted: 2}
-	want := client.DeleteResult{Revision: 5, Deleted: 2}
+	want := model.DeleteResult{Revision: 5, Deleted: 2}
 	for _, test := range []struct {
-		call func(c *client.Client) (client.DeleteResult, error)
+		call func(c *client.Client) (model.DeleteResult, error)
 		args rpc.DeleteArgs
 	}{
-		{func(c *client.Client) (client.DeleteResult, error) { return c.Delete(ctx, key) }, rpc.DeleteArgs{Key: key}},
-		{func(c *client.Client) (client.DeleteResult, error) { return c.DeleteRange(ctx, key, value) },
+		{func(c *client.Client) (model.DeleteResult, error) { return c.Delete(ctx, key) }, rpc.DeleteArgs{Key: key}},
+		{func(c *client.Client) (model.DeleteResult, error) { return c.DeleteRange(ctx, key, value) },
 			rpc.DeleteArgs{Range: &model.RangeOptions{From: key, To: value}}},
-		{func(c *client.Client) (client.DeleteResult, error) { return c.DeletePrefix(ctx, key) },
+		{func(c *client.Client) (model.DeleteResult, error) { return c.DeletePrefix(ctx, key) },
 			rpc.DeleteArgs{Range: &model.RangeOptions{Prefix: key}}},
 	} {
 		var args rpc.DeleteArgs
@@ -100,8 +100,8 @@ func TestRangeTravels(t *testing.T) {
 	opts := client.RangeOptions{From: key, To: value, Limit: 1, MaxBytes: 2,
 		Reverse: true, KeysOnly: true, CountOnly: true, Revision: 3,
 		Level: client.Local}
-	result := client.RangeResult{
-		Items: []client.Item{{Key: key, ModRevision: 1}, {Key: value, ModRevision: 2}}, Count: 2,
+	result := model.RangeResult{
+		Items: []model.Item{{Key: key, ModRevision: 1}, {Key: value, ModRevision: 2}}, Count: 2,
 		More: true, Revision: 3, Applied: 4,
 	}
 	exchange(t, &args, (*rpc.RangeResult)(&result), func(c *client.Client) {
@@ -114,16 +114,17 @@ func TestRangeTravels(t *testing.T) {
 
 func TestTxnTravels(t *testing.T) {
 	t.Parallel()
-	txn := client.If(client.ModRevision(key).Equals(7), client.Value(key).NotEquals(value),
-		client.KeyLease(key).Equals(3).ForRange(value)).
-		Then(client.Put(key, value), client.DeletePrefix([]byte("p"))).
-		Else(client.Get(key), client.Range(client.RangeOptions{Prefix: key, Limit: 3}), client.Nested(client.Do(client.Delete(key))))
+	txn := client.If(client.ModRevision(key).Equals(7), model.Value(key).NotEquals(value),
+		model.KeyLease(key).Equals(3).ForRange(value)).
+		Then(client.Put(key, value), model.DeletePrefix([]byte("p"))).
+		Else(client.Get(key), client.Range(client.RangeOptions{Prefix: key, Limit: 3}),
+			model.Nested(client.Do(client.Delete(key))))
 	var args rpc.TxnArgs
-	result := client.TxnResult{Revision: 8, Succeeded: true, Results: []client.OpResult{
+	result := model.TxnResult{Revision: 8, Succeeded: true, Results: []model.OpResult{
 		{Kind: model.OpPut},
-		{Kind: model.OpGet, Found: true, Item: client.Item{Key: key, ModRevision: 1}},
-		{Kind: model.OpRange, Range: &client.RangeResult{Items: []client.Item{{Key: key}}, Count: 1}},
-		{Kind: model.OpTxn, Txn: &client.TxnResult{Results: []client.OpResult{{Kind: model.OpDelete, Deleted: 2}}}},
+		{Kind: model.OpGet, Found: true, Item: model.Item{Key: key, ModRevision: 1}},
+		{Kind: model.OpRange, Range: &model.RangeResult{Items: []model.Item{{Key: key}}, Count: 1}},
+		{Kind: model.OpTxn, Txn: &model.TxnResult{Results: []model.OpResult{{Kind: model.OpDelete, Deleted: 2}}}},
 	}}
 	exchange(t, &args, (*rpc.TxnResult)(&result), func(c *client.Client) {
 		got, err := c.Txn(ctx, txn)
@@ -138,10 +139,10 @@ func TestAPutThatKeepsIsNotSentAsAPlainOne(t *testing.T) {
 	c, err := client.Open(client.Options{Endpoints: []string{newNode(t, "a").address}})
 	require.NoError(t, err)
 	defer c.Close()
-	for _, put := range []client.Op{
+	for _, put := range []model.Op{
 		{Kind: model.OpPut, Key: key, KeepValue: true}, {Kind: model.OpPut, Key: key, KeepLease: true},
 	} {
-		_, err = c.Txn(ctx, client.Do().Else(client.Nested(client.Do(put))))
+		_, err = c.Txn(ctx, client.Do().Else(model.Nested(client.Do(put))))
 		require.ErrorIs(t, err, model.ErrUnsupported)
 	}
 }
@@ -152,13 +153,13 @@ func TestSwapTravels(t *testing.T) {
 	exchange(t, &args, &rpc.SwapResult{Swapped: true, Revision: 9}, func(c *client.Client) {
 		got, err := c.CompareAndSwap(ctx, key, 4, value)
 		require.NoError(t, err)
-		require.Equal(t, client.SwapResult{Swapped: true, Revision: 9}, got)
+		require.Equal(t, model.SwapResult{Swapped: true, Revision: 9}, got)
 	})
 	require.Equal(t, rpc.SwapArgs{Key: key, Expected: 4, Value: value}, args)
 	exchange(t, &args, &rpc.SwapResult{Revision: 9, Found: true, Current: model.Item{Key: key, ModRevision: 5}}, func(c *client.Client) {
 		got, err := c.CompareAndSwap(ctx, key, 4, value)
 		require.NoError(t, err, "that a comparison failed is no error")
-		require.Equal(t, client.SwapResult{Revision: 9, Found: true, Current: client.Item{Key: key, ModRevision: 5}}, got)
+		require.Equal(t, model.SwapResult{Revision: 9, Found: true, Current: model.Item{Key: key, ModRevision: 5}}, got)
 	})
 }
 
@@ -209,7 +210,7 @@ func TestTheLogTravels(t *testing.T) {
 	group := exchange(t, &appended, &rpc.AppendResult{Index: 1, Term: 2, Position: 3, Length: 4}, func(c *client.Client) {
 		got, err := c.Log("log").Append(ctx, value)
 		require.NoError(t, err)
-		require.Equal(t, client.Appended{Index: 1, Term: 2, Position: 3, Length: 4}, got)
+		require.Equal(t, model.Appended{Index: 1, Term: 2, Position: 3, Length: 4}, got)
 	})
 	require.Equal(t, rpc.AppendArgs{Body: value}, appended)
 	require.Equal(t, "log", group)
@@ -218,7 +219,7 @@ func TestTheLogTravels(t *testing.T) {
 	exchange(t, &asked, &rpc.Record{Index: 1, Term: 2, Kind: 2, Position: 3, Time: 4, Body: value}, func(c *client.Client) {
 		got, err := c.Log("log").Get(ctx, 1)
 		require.NoError(t, err)
-		require.Equal(t, client.Record{Index: 1, Term: 2, Kind: client.KindData, Position: 3, Time: time.Unix(0, 4), Body: value}, got)
+		require.Equal(t, model.Record{Index: 1, Term: 2, Kind: model.KindData, Position: 3, Time: time.Unix(0, 4), Body: value}, got)
 	})
 	require.Equal(t, rpc.LogGetArgs{Index: 1}, asked)
 
@@ -234,20 +235,20 @@ func TestAppendsByLevelTravel(t *testing.T) {
 	t.Parallel()
 	var one rpc.AppendArgs
 	exchange(t, &one, &rpc.AppendResult{Index: 1, Term: 2, Position: 3, Length: 4}, func(c *client.Client) {
-		got, err := c.Log("log").AppendWith(ctx, value, client.AppendOptions{Ack: client.AckAll})
+		got, err := c.Log("log").AppendWith(ctx, value, client.AppendOptions{Ack: model.AckAll})
 		require.NoError(t, err)
-		require.Equal(t, client.AckQuorum, got.Ack, "what the node says, not what was asked for")
+		require.Equal(t, model.AckQuorum, got.Ack, "what the node says, not what was asked for")
 	})
 	require.Equal(t, rpc.AppendArgs{Body: value, Ack: 2}, one)
 
 	var many rpc.AppendBatchArgs
 	places := []rpc.EntryPlace{{Position: 100, Length: 72}, {Position: 172, Length: 64}}
 	exchange(t, &many, &rpc.AppendBatchResult{Index: 7, Term: 2, Places: places, Ack: 1}, func(c *client.Client) {
-		got, err := c.Log("log").AppendBatch(ctx, [][]byte{value, {}}, client.AppendOptions{Ack: client.AckLeader})
+		got, err := c.Log("log").AppendBatch(ctx, [][]byte{value, {}}, client.AppendOptions{Ack: model.AckLeader})
 		require.NoError(t, err)
-		require.Equal(t, []client.Appended{
-			{Index: 7, Term: 2, Position: 100, Length: 72, Ack: client.AckLeader},
-			{Index: 8, Term: 2, Position: 172, Length: 64, Ack: client.AckLeader},
+		require.Equal(t, []model.Appended{
+			{Index: 7, Term: 2, Position: 100, Length: 72, Ack: model.AckLeader},
+			{Index: 8, Term: 2, Position: 172, Length: 64, Ack: model.AckLeader},
 		}, got)
 	})
 	require.Equal(t, rpc.AppendBatchArgs{Bodies: []rpc.EntryBody{{Body: value}, {Body: []byte{}}}, Ack: 1}, many)

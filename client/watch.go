@@ -7,6 +7,7 @@ import (
 	"iter"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/backup/revisions"
+	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc/retry"
 	"github.com/ledgerkv/ledgerkv/internal/api/scan/paging"
@@ -28,29 +29,29 @@ import (
 // next revision to deliver has been compacted, the error is a *RevisionError that wraps
 // ErrCompacted. A slow reader can get this error. If the nodes keep refusing the watch, the error is
 // ErrUnavailable; see Options.RetryTimeout.
-func (c *Client) Watch(ctx context.Context, opts WatchOptions) iter.Seq2[WatchBatch, error] {
+func (c *Client) Watch(ctx context.Context, opts WatchOptions) iter.Seq2[model.WatchBatch, error] {
 	opts.Prefix, opts.From, opts.To = bytes.Clone(opts.Prefix), bytes.Clone(opts.From), bytes.Clone(opts.To)
 	store := rpc.Target{Name: c.opts.Group, ID: c.storeID.Load()}
-	err := opts.Validate()
+	err := kvop.ValidateWatch(opts)
 	if err == nil && opts.Revision == 0 && !opts.Initial {
-		var newest RangeResult
+		var newest model.RangeResult
 		newest, err = c.Range(ctx, paging.NoKeys(Linearizable))
 		opts.Revision = newest.Revision + 1
 	}
-	return func(yield func(WatchBatch, error) bool) {
+	return func(yield func(model.WatchBatch, error) bool) {
 		ended := err
 		if ended == nil {
 			ended = c.watch(ctx, store, opts, yield)
 		}
 		if ended != nil {
-			yield(WatchBatch{}, ended)
+			yield(model.WatchBatch{}, ended)
 		}
 	}
 }
 
 // watch yields batches until an error occurs or yield returns false.
 func (c *Client) watch(
-	ctx context.Context, store rpc.Target, opts WatchOptions, yield func(WatchBatch, error) bool,
+	ctx context.Context, store rpc.Target, opts WatchOptions, yield func(model.WatchBatch, error) bool,
 ) error {
 	if opts.Initial {
 		current, err := paging.Current(ctx, c, opts)
@@ -67,14 +68,14 @@ func (c *Client) watch(
 		args:   rpc.WatchArgs{Revision: uint64(opts.Revision), Previous: opts.Previous, Progress: opts.Progress},
 		call:   retry.Call{Request: r.Request},
 	}
-	w.args.From, w.args.To = opts.Bounds()
+	w.args.From, w.args.To = kvop.WatchBounds(opts)
 	defer w.drop()
 	for begun := false; ; {
 		batch, err := w.next(ctx)
 		if err != nil {
 			return err
 		}
-		newer := batch.Revision >= Revision(w.args.Revision)
+		newer := batch.Revision >= model.Revision(w.args.Revision)
 		w.args.Revision = max(w.args.Revision, uint64(batch.Revision)+1)
 		if len(batch.Events) > 0 || (opts.Progress && (newer || !begun)) {
 			begun = true
@@ -99,7 +100,7 @@ type watcher struct {
 }
 
 // next returns the next batch. It may have no events and only report the store's progress.
-func (w *watcher) next(ctx context.Context) (WatchBatch, error) {
+func (w *watcher) next(ctx context.Context) (model.WatchBatch, error) {
 	for {
 		batch, err := w.receive(ctx)
 		switch {
@@ -110,7 +111,7 @@ func (w *watcher) next(ctx context.Context) (WatchBatch, error) {
 			w.refused = refusals{}
 			return batch, nil
 		case ctx.Err() != nil:
-			return WatchBatch{}, ctx.Err()
+			return model.WatchBatch{}, ctx.Err()
 		}
 		if w.stream != nil && errors.Is(err, context.DeadlineExceeded) {
 			w.stream.Conn().Drain() // the node has been silent for too long
@@ -118,38 +119,38 @@ func (w *watcher) next(ctx context.Context) (WatchBatch, error) {
 		w.drop()
 		ended, stopped := w.client.prepareRetry(ctx, &w.call, &w.damage, &w.refused, w.from, err)
 		if ended != nil || stopped != nil {
-			return WatchBatch{}, errors.Join(ended, stopped)
+			return model.WatchBatch{}, errors.Join(ended, stopped)
 		}
 	}
 }
 
 // receive waits for the parts of the next batch, connecting first if need be.
-func (w *watcher) receive(ctx context.Context) (WatchBatch, error) {
+func (w *watcher) receive(ctx context.Context) (model.WatchBatch, error) {
 	if w.stream == nil {
 		w.from = w.client.target(&w.call)
 		conn, err := w.from.connect(ctx)
 		if err != nil {
-			return WatchBatch{}, &rpc.CallError{Err: err}
+			return model.WatchBatch{}, &rpc.CallError{Err: err}
 		}
 		revisions.ReportCluster(ctx, clusterOf(conn))
 		w.stream, err = conn.StreamAt(ctx, w.client.opts.AttemptTimeout, w.store, rpc.VerbWatch, &w.args)
 		if err != nil {
-			return WatchBatch{}, err
+			return model.WatchBatch{}, err
 		}
 	}
-	var batch WatchBatch
+	var batch model.WatchBatch
 	for {
 		var part rpc.WatchPart
 		if err := w.stream.Next(ctx, &part); err != nil {
-			return WatchBatch{}, err
+			return model.WatchBatch{}, err
 		}
 		for _, e := range part.Events {
-			batch.Events = append(batch.Events, Event{
-				Item: Item(e.Item), Deleted: e.Deleted, Previous: (*model.Item)(e.Previous),
+			batch.Events = append(batch.Events, model.Event{
+				Item: model.Item(e.Item), Deleted: e.Deleted, Previous: (*model.Item)(e.Previous),
 			})
 		}
 		if part.Revision != 0 {
-			batch.Revision = Revision(part.Revision)
+			batch.Revision = model.Revision(part.Revision)
 			return batch, nil
 		}
 	}

@@ -47,7 +47,7 @@ func halfOf(end reply) reply {
 }
 
 // expect takes a watch's batches, which have to hold one change of each revision in [from, to].
-func expect(t *testing.T, watch iter.Seq2[client.WatchBatch, error], from, to client.Revision) {
+func expect(t *testing.T, watch iter.Seq2[model.WatchBatch, error], from, to model.Revision) {
 	t.Helper()
 	for batch, err := range watch {
 		require.NoError(t, err)
@@ -93,7 +93,7 @@ func TestAWatchThatCameTooLateSaysWhereToBegin(t *testing.T) {
 	for _, err := range newClient(t, nil, n).Watch(ctx, client.WatchOptions{Revision: 2}) {
 		var compacted *client.RevisionError
 		require.ErrorAs(t, err, &compacted)
-		require.Equal(t, client.Revision(7), compacted.Bound)
+		require.Equal(t, model.Revision(7), compacted.Bound)
 		count++
 	}
 	require.Equal(t, 1, count)
@@ -119,10 +119,10 @@ func TestAWatchLeavesASilentNode(t *testing.T) {
 		defer stop()
 		batch, err, _ := next()
 		require.NoError(t, err)
-		require.Equal(t, client.Revision(2), batch.Revision)
+		require.Equal(t, model.Revision(2), batch.Revision)
 		close(from)
 		batch, err, _ = next()
 		require.NoError(t, err)
-		require.Equal(t, client.Revision(4), batch.Revision)
+		require.Equal(t, model.Revision(4), batch.Revision)
 	})
 }

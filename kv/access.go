@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/internal/api/limits/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/api/session"
@@ -22,7 +23,7 @@ func (s *Store) Access(ctx context.Context) (*access.State, error) {
 		return nil, err
 	}
 	state := s.replica.Current().Access()
-	return access.Load(state.Version, state.Records())
+	return kvop.LoadAccess(state.Version, state.Records())
 }
 
 // ChangeAccess atomically changes users, roles, tokens and quotas, and returns the new Version of

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/kv/access"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -14,10 +15,10 @@ import (
 
 // maySwitchAuth reports whether a change can enable or disable authentication.
 func maySwitchAuth(c access.Change) bool {
-	return c.Kind == access.KindUser || c.Kind == access.KindAuthDisabled
+	return c.Kind == kvop.AccessUser || c.Kind == kvop.AccessAuthDisabled
 }
 
-func disablesAuth(c access.Change) bool { return c.Kind == access.KindAuthDisabled && c.Record != nil }
+func disablesAuth(c access.Change) bool { return c.Kind == kvop.AccessAuthDisabled && c.Record != nil }
 
 func isForce(c access.Change) bool {
 	return c.Kind == access.Force().Kind && c.Name == access.Force().Name

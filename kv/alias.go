@@ -143,23 +143,23 @@ func Nested(t Txn) Op { return model.Nested(t) }
 
 // KeyLease begins a comparison of a key's lease ID. The ID is 0 if the key has no lease or does not
 // exist.
-func KeyLease(key []byte) model.LeaseOf { return model.KeyLease(key) }
+func KeyLease(key []byte) model.Property[LeaseID] { return model.KeyLease(key) }
 
 // Version begins a comparison of a key's version, which is 0 for a missing key.
-func Version(key []byte) model.VersionOf { return model.Version(key) }
+func Version(key []byte) model.Property[uint64] { return model.Version(key) }
 
 // CreateRevision begins a comparison of a key's create revision, which is 0 for a missing key.
-func CreateRevision(key []byte) model.RevisionOf { return model.CreateRevision(key) }
+func CreateRevision(key []byte) model.Property[Revision] { return model.CreateRevision(key) }
 
 // ModRevision begins a comparison of the revision of a key's last change, which is 0 for a missing key.
-func ModRevision(key []byte) model.RevisionOf { return model.ModRevision(key) }
+func ModRevision(key []byte) model.Property[Revision] { return model.ModRevision(key) }
 
 // Value begins a comparison of a key's value. For a missing key, the comparison never holds.
-func Value(key []byte) model.ValueOf { return model.Value(key) }
+func Value(key []byte) model.Property[[]byte] { return model.Value(key) }
 
 // Count begins a comparison of the number of keys in [from, to). If "to" is empty, the range has no
 // upper bound.
-func Count(from, to []byte) model.CountOf { return model.Count(from, to) }
+func Count(from, to []byte) model.Property[uint64] { return model.Count(from, to) }
 
 // Add is the operation that adds delta to the value of key, which holds a decimal integer; see
 // [model.Add].
@@ -249,8 +249,8 @@ func DeleteStream(stream string) Op { return model.DeleteStream(stream) }
 
 // NextOffset begins a comparison of the offset that a stream's next message will get. For a missing
 // stream, that offset is 0.
-func NextOffset(stream string) model.StreamOf { return model.NextOffset(stream) }
+func NextOffset(stream string) model.Property[uint64] { return model.NextOffset(stream) }
 
 // StreamGeneration begins a comparison of a stream's generation, a number that distinguishes the
 // stream from deleted streams of the same name. The generation of a missing stream is 0.
-func StreamGeneration(stream string) model.StreamOf { return model.StreamGeneration(stream) }
+func StreamGeneration(stream string) model.Property[uint64] { return model.StreamGeneration(stream) }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/internal/api/session"
 	"github.com/ledgerkv/ledgerkv/internal/api/session/once"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
@@ -46,5 +47,5 @@ func (r groupReplica) proposeInSession(ctx context.Context, entry []byte) (state
 // An earlier attempt may then have taken effect, or still take effect.
 func concernsOneAttempt(refusal error) bool {
 	return errors.Is(refusal, model.ErrSessionEnded) || errors.Is(refusal, ErrBusy) ||
-		errors.Is(refusal, model.ErrUnsupported) || errors.Is(refusal, model.ErrMalformed)
+		errors.Is(refusal, model.ErrUnsupported) || errors.Is(refusal, kvop.ErrMalformed)
 }

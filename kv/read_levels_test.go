@@ -10,10 +10,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/internal/api/limits/kvlimit"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
-	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
 // TestTransactionsThatReadAreBounded: as in the log, ranges are cut and gets are refused.
@@ -141,8 +141,8 @@ func TestLevelsOfTransactions(t *testing.T) {
 	require.ErrorAs(t, kv.Do(kv.Put(b("a"), nil)).At(kv.Local).Validate(), &invalid)
 	require.Equal(t, "level", invalid.Field)
 	require.NoError(t, kv.Do(kv.Get(b("a"))).At(kv.Local).Validate())
-	for _, level := range []kv.ReadLevel{{Kind: model.LevelLease, Bound: 1}, {Kind: 6}, kv.MaxStaleness(-1)} {
-		require.ErrorAs(t, kv.GetOptions{Level: level}.Validate(), &invalid, level)
+	for _, level := range []kv.ReadLevel{{Kind: kvop.LevelLease, Bound: 1}, {Kind: 6}, kv.MaxStaleness(-1)} {
+		require.ErrorAs(t, level.Validate(), &invalid, level)
 		require.ErrorAs(t, kv.Do().At(level).Validate(), &invalid, level)
 	}
 	require.Equal(t, []string{"lease", "at least index 7", "at least revision 8", "at most 1s old"},

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
 	"github.com/ledgerkv/ledgerkv/internal/host/restorer"
@@ -116,8 +117,8 @@ func readCopy[T any](
 	}
 	m := s.state.Machine
 	switch {
-	case level.Kind == model.LevelAtLeastRevision && Revision(level.Bound) > m.Revision(),
-		level.Kind == model.LevelAtLeastIndex && Index(level.Bound) > m.Applied():
+	case level.Kind == kvop.LevelAtLeastRevision && Revision(level.Bound) > m.Revision(),
+		level.Kind == kvop.LevelAtLeastIndex && Index(level.Bound) > m.Applied():
 		return none, fmt.Errorf("%w: expected %v, but the directory ends at revision %d, index %d",
 			ErrFutureRevision, level, m.Revision(), m.Applied())
 	}
@@ -132,7 +133,7 @@ func (s *ReadOnlyStore) Get(ctx context.Context, key []byte) (Item, error) {
 
 // GetWith is like Get, but can read at an older revision; see [model.DB].
 func (s *ReadOnlyStore) GetWith(ctx context.Context, key []byte, opts GetOptions) (GetResult, error) {
-	if err := opts.Validate(); err != nil {
+	if err := opts.Level.Validate(); err != nil {
 		return GetResult{}, err
 	}
 	return readCopy(ctx, s, opts.Level, func(m *kvmachine.Machine) (GetResult, error) {
@@ -161,7 +162,7 @@ func (s *ReadOnlyStore) Txn(ctx context.Context, txn Txn) (TxnResult, error) {
 
 // Streams returns a page of the store's streams, sorted by name.
 func (s *ReadOnlyStore) Streams(ctx context.Context, opts StreamListOptions) (StreamList, error) {
-	if err := opts.Validate(); err != nil {
+	if err := kvop.ValidateStreamList(opts); err != nil {
 		return StreamList{}, err
 	}
 	return readCopy(ctx, s, opts.Level, func(m *kvmachine.Machine) (StreamList, error) { return listStreams(m, opts) })

@@ -13,6 +13,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/internal/base/disk"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/access"
@@ -159,7 +160,7 @@ func TestRestoreArchiveNamesTheEndsOfATransactionWithSeveralRevisions(t *testing
 		a, ctx := newArchived(t), t.Context()
 		a.write()
 		a.backup()
-		put, next := kv.Put([]byte("imported"), nil), model.NextRevision()
+		put, next := kv.Put([]byte("imported"), nil), kvop.NextRevision()
 		_, err := a.host.Store("kv").Txn(ctx, model.Do(put, next, put, next, put))
 		require.NoError(t, err)
 		_, err = a.host.Store("kv").RaiseRevision(ctx, 0)

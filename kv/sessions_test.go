@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/internal/api/session"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -27,11 +28,11 @@ func TestASequenceUsedTwiceIsRefused(t *testing.T) {
 	_, err = s.Put(write(1), []byte("k"), nil)
 	require.NoError(t, err)
 	_, err = s.Txn(write(1), model.Do(model.Put([]byte("k"), nil)))
-	require.ErrorIs(t, err, model.ErrMalformed)
+	require.ErrorIs(t, err, kvop.ErrMalformed)
 	_, err = s.Txn(write(2), model.Do(model.Put([]byte("k"), nil)))
 	require.NoError(t, err)
 	_, err = s.CompareAndSwap(write(1), []byte("k"), 0, nil)
-	require.ErrorIs(t, err, model.ErrMalformed)
+	require.ErrorIs(t, err, kvop.ErrMalformed)
 	_, err = s.Delete(write(2), []byte("k"))
-	require.ErrorIs(t, err, model.ErrMalformed)
+	require.ErrorIs(t, err, kvop.ErrMalformed)
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/serve/monitor"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -11,7 +12,7 @@ import (
 
 // ReportJobs adds jobs that have ended to this node's metrics. Package stream calls it; see [model.DB].
 func (s *Store) ReportJobs(_ context.Context, report model.JobReport) error {
-	if err := report.Validate(); err != nil {
+	if err := kvop.ValidateJobs(report); err != nil {
 		return err
 	}
 	s.meter.Jobs(report)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/api/scan/inspect"
 	"github.com/ledgerkv/ledgerkv/internal/api/session/once"
@@ -174,7 +175,7 @@ func (s *Store) executeTxn(ctx context.Context, c *call, txn Txn) (TxnResult, er
 		return *carriedOut, nil
 	}
 	if c.session.ID != 0 {
-		return TxnResult{}, &InvalidError{Field: "session", Err: model.ErrMalformed, Problem: fmt.Sprintf(
+		return TxnResult{}, &InvalidError{Field: "session", Err: kvop.ErrMalformed, Problem: fmt.Sprintf(
 			"expected a sequence for each write, found %d used for another one before", c.session.Sequence)}
 	}
 	// Only the leader, on another node, can have produced such a result.
@@ -216,5 +217,5 @@ func (s *Store) proposeTxn(ctx context.Context, c *call, txn *Txn) (statemachine
 // matchesTxn reports whether r can be the result of txn, that is, has one result for each operation.
 func matchesTxn(r *TxnResult, txn *Txn) bool {
 	sameKind := func(r model.OpResult, op model.Op) bool { return r.Kind == op.Kind }
-	return slices.EqualFunc(r.Results, txn.Branch(r.Succeeded), sameKind)
+	return slices.EqualFunc(r.Results, kvop.Branch(txn, r.Succeeded), sameKind)
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/internal/api/limits/budget"
 	"github.com/ledgerkv/ledgerkv/internal/api/limits/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
@@ -54,7 +55,7 @@ func (s *Store) ReadStreamInto(
 	if buf != nil {
 		readPage = buf.buffer.Page
 	}
-	if err := errors.Join(model.ValidateStream(name), opts.Validate()); err != nil {
+	if err := errors.Join(model.ValidateStream(name), kvop.ValidateStreamRead(opts)); err != nil {
 		return StreamPage{}, err
 	}
 	steps, err := openbatch.BeforeRead(ctx, s.identify(), name, opts.Wait > 0)
@@ -150,7 +151,7 @@ func (s *Store) Streams(ctx context.Context, opts StreamListOptions) (_ StreamLi
 	var c call
 	s.beginRead(ctx, &c, rpc.VerbStreams)
 	defer s.end(&c, nil, &err)
-	if err := opts.Validate(); err != nil {
+	if err := kvop.ValidateStreamList(opts); err != nil {
 		return StreamList{}, err
 	}
 	if err := s.waitForReadLevelTimed(ctx, &c, opts.Level); err != nil {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/backup/revisions"
+	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/internal/api/limits/budget"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/api/scan/paging"
@@ -30,7 +31,7 @@ func (s *Store) WaitStreams(ctx context.Context, opts StreamWaitOptions) (_ Stre
 	s.beginRead(ctx, &c, rpc.VerbWaitStreams)
 	defer s.end(&c, nil, &err)
 	c.own.Waits = opts.Wait > 0
-	if err := opts.Validate(); err != nil {
+	if err := kvop.ValidateStreamWait(opts); err != nil {
 		return StreamWaitResult{}, err
 	}
 	name := func(i int) string { return opts.Cursors[i].Stream }

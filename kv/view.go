@@ -22,7 +22,7 @@ type View struct {
 // replica, without contacting other nodes. If the revision is not available, View fails with a
 // *RevisionError that wraps ErrCompacted or ErrFutureRevision.
 func (s *Store) View(ctx context.Context, opts GetOptions) (*View, error) {
-	if err := opts.Validate(); err != nil {
+	if err := opts.Level.Validate(); err != nil {
 		return nil, err
 	}
 	if err := s.waitForReadLevel(ctx, opts.Level); kvmachine.StopsRead(err, opts.Level, opts.Revision) {

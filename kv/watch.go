@@ -7,6 +7,7 @@ import (
 	"iter"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/api/scan/paging"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
@@ -41,7 +42,7 @@ func (s *Store) Watch(ctx context.Context, opts WatchOptions) iter.Seq2[WatchBat
 		return do(ctx)
 	}
 	var origin kvmachine.Origin // of opts.Revision, unless the caller has chosen that
-	err := opts.Validate()
+	err := kvop.ValidateWatch(opts)
 	if err == nil && opts.Revision == 0 && !opts.Initial {
 		if err = run(func(ctx context.Context) error { return s.waitForReadLevel(ctx, Linearizable) }); err == nil {
 			origin = kvmachine.OriginOf(s.replica)

@@ -43,12 +43,3 @@ func (c Configuration) Find(name NodeID) (found Member, ok bool) {
 	}
 	return found, ok
 }
-
-// Label returns the name to display for a member. The label is id.Name(). However, if
-// [Configuration.Find] returns a different member for that name, the label is the full ID.
-func (c Configuration) Label(id NodeID) NodeID {
-	if m, ok := c.Find(id.Name()); ok && m.ID != id {
-		return id
-	}
-	return id.Name()
-}

@@ -10,6 +10,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/internal/api/backup"
 	"github.com/ledgerkv/ledgerkv/kv/access"
+	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
 // RestoreOptions are the settings of [Restore].
@@ -17,7 +18,7 @@ type RestoreOptions struct {
 	// These fields are as in kv.RestoreOptions.
 	Name                                                  string
 	Overwrite, KeysOnly, SkipChecksum, AllowLowerRevision bool
-	MinRevision                                           client.Revision
+	MinRevision                                           model.Revision
 	// Timeout limits each transaction. Default: only the context does.
 	Timeout time.Duration
 	// Progress, if set, is called repeatedly with the number of keys restored so far.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/internal/api/backup"
+	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/kv/access"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -26,7 +27,7 @@ type WriteOptions struct {
 // Written describes a backup.
 type Written struct {
 	Keys     uint64
-	Revision client.Revision
+	Revision model.Revision
 	// Warnings say what the backup lacks.
 	Warnings []string
 }
@@ -56,7 +57,7 @@ func Write(ctx context.Context, c *client.Client, w io.Writer, opts WriteOptions
 	if s.streams {
 		s.warn(backup.StreamsNote)
 	}
-	return Written{Keys: found.Count, Revision: client.Revision(found.Revision), Warnings: s.warnings}, err
+	return Written{Keys: found.Count, Revision: model.Revision(found.Revision), Warnings: s.warnings}, err
 }
 
 // source reads what a backup holds besides the keys.
@@ -73,7 +74,7 @@ func (s *source) warn(text string) { s.warnings = append(s.warnings, text) }
 // hasStreams is backup.Extras.HasStreams.
 func (s *source) hasStreams(ctx context.Context, revision model.Revision) (bool, error) {
 	at := s.opts.Level
-	if at.OfReplica() && revision > 0 {
+	if kvop.AllowsStale(at) && revision > 0 {
 		at = client.AtLeastRevision(revision)
 	}
 	list, err := s.client.Streams(ctx, model.StreamListOptions{Limit: 1, Level: at})
@@ -84,7 +85,7 @@ func (s *source) hasStreams(ctx context.Context, revision model.Revision) (bool,
 // leases is backup.Extras.Leases.
 func (s *source) leases(ctx context.Context, revision model.Revision) ([]model.LeaseStatus, bool, error) {
 	at := client.Linearizable
-	if s.opts.Level.OfReplica() {
+	if kvop.AllowsStale(s.opts.Level) {
 		at = client.AtLeastRevision(revision)
 	}
 	list, err := s.client.LeasesAt(ctx, at)

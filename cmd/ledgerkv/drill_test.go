@@ -24,6 +24,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/harness/s3test"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
 	"github.com/ledgerkv/ledgerkv/kv/coord"
+	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
 // drill is three server processes under load that archive to a real S3 server.
@@ -81,7 +82,7 @@ func TestDrill(t *testing.T) {
 	require.ErrorIs(t, watch.awaitError(t), client.ErrCompacted)
 	require.ErrorIs(t, tail.awaitError(t), client.ErrRestored)
 	next := d.lock(time.Minute) // the backup shows the first holder, which has released the lock since
-	require.Greater(t, next.token, max(second.token, client.Revision(watch.last.Load())))
+	require.Greater(t, next.token, max(second.token, model.Revision(watch.last.Load())))
 	require.False(t, d.guardedWrite(first), "the holder that had released the lock")
 	require.False(t, d.guardedWrite(second), "the holder whose lock is not in the backup")
 	require.True(t, d.guardedWrite(next))
@@ -316,7 +317,7 @@ func (d *drill) startLogReader() *follower {
 type holder struct {
 	*coord.Mutex
 	token coord.Token
-	held  client.Compare
+	held  model.Compare
 }
 
 func (d *drill) lock(ttl time.Duration) (h holder) {

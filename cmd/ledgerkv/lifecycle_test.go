@@ -201,7 +201,7 @@ func testProbesWhileLoading(t *testing.T, c lifeCycle) {
 	c.awaitPage(admin, "/readyz", http.StatusServiceUnavailable, "the node is starting: 0 of 2 groups are open after")
 	c.awaitPage(admin, "/readyz", http.StatusServiceUnavailable, "group log waits to be opened")
 	for path, text := range map[string]string{
-		"/": "", "/livez": "", "/healthz": "", "/status": server.RoleOpening, "/metrics": `ledgerkv_node_info{`,
+		"/": "", "/livez": "", "/healthz": "", "/status": "opening", "/metrics": `ledgerkv_node_info{`,
 	} {
 		c.awaitPage(admin, path, http.StatusOK, text)
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/data"
+	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/stream"
 )
 
@@ -121,7 +122,7 @@ func (s session) checkConsumers(c *client.Client) {
 	ctx, stop := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
 	go func() {
-		ended <- stream.Consume(ctx, c, "s", "billing", func(*client.Tx, client.Message) error {
+		ended <- stream.Consume(ctx, c, "s", "billing", func(*client.Tx, model.Message) error {
 			return errors.New("bad\x1b[2J\nline")
 		})
 	}()
@@ -140,7 +141,7 @@ func (s session) checkConsumers(c *client.Client) {
 
 // checkLongList lists more streams than fit into a page.
 func (s session) checkLongList(c *client.Client) {
-	var ops []client.Op
+	var ops []model.Op
 	for i := range 1001 {
 		ops = append(ops, client.Append(fmt.Sprintf("many/%04d\u202e", i), nil))
 	}

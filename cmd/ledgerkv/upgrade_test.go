@@ -15,6 +15,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/kv/coord"
+	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
 // patient returns a context that ends when a test has waited too long.
@@ -70,7 +71,7 @@ func (m *members) checkFirstStream(c *client.Client) {
 		near, err := client.Open(client.Options{Endpoints: []string{m.port(i, 1)}, ReadFrom: client.Any})
 		require.NoError(t, err)
 		defer near.Close()
-		page, err := near.ReadStream(ctx, "events", client.StreamReadOptions{})
+		page, err := near.ReadStream(ctx, "events", model.StreamReadOptions{})
 		require.NoError(t, err)
 		require.Len(t, page.Messages, 1)
 		require.Equal(t, "order placed", string(page.Messages[0].Body))
@@ -86,7 +87,7 @@ func (m *members) checkFirstStream(c *client.Client) {
 func keepWriting(t *testing.T, c *client.Client) (check func()) {
 	var (
 		writer   sync.WaitGroup
-		appended []client.Index
+		appended []model.Index
 		failure  error
 	)
 	key := func(i int) []byte { return fmt.Appendf(nil, "load/%08d", i) }
@@ -96,7 +97,7 @@ func keepWriting(t *testing.T, c *client.Client) (check func()) {
 			if _, failure = c.Put(t.Context(), key(i), key(i)); failure != nil {
 				return
 			}
-			var at client.Appended
+			var at model.Appended
 			if at, failure = c.Log("log").Append(t.Context(), key(i)); failure != nil {
 				return
 			}

@@ -43,7 +43,7 @@ func (r *Remote) Do(ctx context.Context, op *load.Op) (load.Done, error) {
 	c := r.Client(op.Worker)
 	switch op.Kind {
 	case load.Put:
-		_, err := c.PutWith(ctx, op.Key, op.Value, client.PutOptions{Lease: client.LeaseID(op.Lease)})
+		_, err := c.PutWith(ctx, op.Key, op.Value, client.PutOptions{Lease: model.LeaseID(op.Lease)})
 		return load.Done{Items: 1, Bytes: len(op.Value)}, err
 	case load.Get:
 		return Got(c.GetWith(ctx, op.Key, client.GetOptions{}))
@@ -67,7 +67,7 @@ func (r *Remote) log(ctx context.Context, l *client.Log, op *load.Op) (load.Done
 		_, err := l.Append(ctx, op.Value)
 		return load.Done{Items: 1, Bytes: len(op.Value)}, err
 	case load.AppendLeader:
-		_, err := l.AppendWith(ctx, op.Value, client.AppendOptions{Ack: client.AckLeader})
+		_, err := l.AppendWith(ctx, op.Value, client.AppendOptions{Ack: model.AckLeader})
 		return load.Done{Items: 1, Bytes: len(op.Value)}, err
 	case load.Tail:
 		if err := r.tail.follow(l); err != nil {
@@ -79,7 +79,7 @@ func (r *Remote) log(ctx context.Context, l *client.Log, op *load.Op) (load.Done
 		}
 		return load.Done{Items: 1, Bytes: len(op.Value)}, r.tail.await(ctx, at.Index)
 	case load.LogGet:
-		rec, err := l.Get(ctx, client.Index(op.Index+FirstEntry))
+		rec, err := l.Get(ctx, model.Index(op.Index+FirstEntry))
 		return load.Done{Items: 1, Bytes: len(rec.Body)}, err
 	case load.LogRead:
 		return r.scan(ctx, l, op)
@@ -101,7 +101,7 @@ func (r *Remote) scan(ctx context.Context, l *client.Log, op *load.Op) (load.Don
 		if s.follower != nil {
 			s.follower.Close()
 		}
-		s.follower, s.next = l.Follow(client.FollowOptions{From: client.Index(op.Index + FirstEntry)}), op.Index
+		s.follower, s.next = l.Follow(client.FollowOptions{From: model.Index(op.Index + FirstEntry)}), op.Index
 	}
 	var d load.Done
 	for d.Bytes < op.Limit {
@@ -135,7 +135,7 @@ func (r *Remote) Close() error {
 const FirstEntry = 2
 
 // Got converts the result of a get. A missing key is not an error.
-func Got(r client.GetResult, err error) (load.Done, error) {
+func Got(r model.GetResult, err error) (load.Done, error) {
 	if errors.Is(err, client.ErrNotFound) {
 		return load.Done{}, nil
 	}
@@ -143,7 +143,7 @@ func Got(r client.GetResult, err error) (load.Done, error) {
 }
 
 // Ranged converts the result of a range read.
-func Ranged(r client.RangeResult, err error) (load.Done, error) {
+func Ranged(r model.RangeResult, err error) (load.Done, error) {
 	d := load.Done{Items: len(r.Items)}
 	for _, i := range r.Items {
 		d.Bytes += len(i.Value)
@@ -152,10 +152,10 @@ func Ranged(r client.RangeResult, err error) (load.Done, error) {
 }
 
 // Puts returns the operations of a transaction workload.
-func Puts(op *load.Op) []client.Op {
-	out := make([]client.Op, len(op.Keys))
+func Puts(op *load.Op) []model.Op {
+	out := make([]model.Op, len(op.Keys))
 	for i, key := range op.Keys {
-		out[i] = model.PutWith(key, op.Value, client.PutOptions{Lease: client.LeaseID(op.Lease)})
+		out[i] = model.PutWith(key, op.Value, client.PutOptions{Lease: model.LeaseID(op.Lease)})
 	}
 	return out
 }

@@ -5,6 +5,7 @@ import (
 	"sync"
 
 	"github.com/ledgerkv/ledgerkv/client"
+	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
 // tail follows a log on behalf of all callers, and notifies each when its entry has arrived.
@@ -14,16 +15,16 @@ type tail struct {
 	ended  chan struct{}
 
 	mu      sync.Mutex
-	seen    client.Index
+	seen    model.Index
 	err     error
-	waiting map[chan<- error]client.Index
+	waiting map[chan<- error]model.Index
 }
 
 // follow begins to follow the log from its present end, the first time that it is called.
 func (t *tail) follow(l *client.Log) error {
 	t.begun.Do(func() {
 		ctx, cancel := context.WithCancel(context.Background())
-		t.cancel, t.ended, t.waiting = cancel, make(chan struct{}), map[chan<- error]client.Index{}
+		t.cancel, t.ended, t.waiting = cancel, make(chan struct{}), map[chan<- error]model.Index{}
 		at, err := l.Append(ctx, []byte("the tail begins here"))
 		t.err = err
 		if err != nil {
@@ -59,7 +60,7 @@ func (t *tail) read(ctx context.Context, f *client.Follower) {
 }
 
 // await blocks until the entry at an index has arrived.
-func (t *tail) await(ctx context.Context, index client.Index) error {
+func (t *tail) await(ctx context.Context, index model.Index) error {
 	came := make(chan error, 1)
 	t.mu.Lock()
 	if t.seen >= index || t.err != nil {

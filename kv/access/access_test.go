@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/internal/api/limits/kvlimit"
 	"github.com/ledgerkv/ledgerkv/kv/access"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -97,10 +98,10 @@ func TestWhatCannotBe(t *testing.T) {
 		"no right":                 {access.SetRole(access.Role{Name: "r", Rules: []access.Rule{{}}}), "some of the rights"},
 		"a token of nobody":        {access.SetToken(access.Token{User: "bob"}), `no user "bob"`},
 		"a quota without a limit":  {access.SetQuota(access.Quota{Prefix: []byte("a")}), "found none"},
-		"a record that is cut off": {access.Change{Kind: access.KindUser, Name: "a", Record: []byte{1, 0, 9}}, "expected 2 bytes more"},
-		"bytes behind a record":    {access.Change{Kind: access.KindUser, Name: "a", Record: []byte{1, 0, 0, 0, 7}}, "expected its end"},
+		"a record that is cut off": {access.Change{Kind: kvop.AccessUser, Name: "a", Record: []byte{1, 0, 9}}, "expected 2 bytes more"},
+		"bytes behind a record":    {access.Change{Kind: kvop.AccessUser, Name: "a", Record: []byte{1, 0, 0, 0, 7}}, "expected its end"},
 		"a time without end":       {access.SetToken(access.Token{User: "root", Expires: time.Unix(1<<40, 0)}), "expected a time"},
-		"a newer record":           {access.Change{Kind: access.KindUser, Name: "a", Record: []byte{2, 0, 0, 0}}, "version 1"},
+		"a newer record":           {access.Change{Kind: kvop.AccessUser, Name: "a", Record: []byte{2, 0, 0, 0}}, "version 1"},
 		"an unknown kind":          {access.Change{Kind: 9, Name: "a", Record: []byte{1}}, "kind"},
 	} {
 		_, _, err := s.Apply([]access.Change{access.SetUser(access.User{Name: "carol"}), c.change})
@@ -145,7 +146,7 @@ func TestRecordsMakeTheSameState(t *testing.T) {
 		access.SetToken(access.Token{Hash: access.HashToken("t"), User: "alice"}),
 		access.SetQuota(access.Quota{Prefix: []byte("b"), MaxBytes: 1, MaxKeys: 2, Rate: 3}),
 		access.SetQuota(access.Quota{Prefix: []byte("a"), MaxKeys: 2}))
-	again, err := access.Load(s.Version, s.Records())
+	again, err := kvop.LoadAccess(s.Version, s.Records())
 	require.NoError(t, err)
 	require.Equal(t, s, again)
 	require.Equal(t, "a", string(again.Quotas()[0].Prefix), "in order")
@@ -166,7 +167,7 @@ func FuzzRecord(f *testing.F) {
 		if err != nil || record == nil {
 			return
 		}
-		again, err := access.Load(s.Version, s.Records())
+		again, err := kvop.LoadAccess(s.Version, s.Records())
 		if err != nil || !reflect.DeepEqual(s, again) {
 			t.Fatalf("%+v gives %+v, and its records %+v (%v)", change, s, again, err)
 		}
@@ -183,7 +184,7 @@ func TestPasswordsAndQuotasOfUsers(t *testing.T) {
 	s := apply(t, new(access.State), root, access.SetUser(access.User{Name: "ann"}), access.SetToken(password),
 		access.SetUserQuota(quota))
 	s = apply(t, s, access.SetUser(access.User{Name: "ann", Roles: []string{access.AdminRole}}))
-	loaded, err := access.Load(s.Version, s.Records())
+	loaded, err := kvop.LoadAccess(s.Version, s.Records())
 	require.NoError(t, err)
 	require.Equal(t, []access.Token{password}, loaded.User("ann").Tokens)
 	require.Equal(t, quota, loaded.User("ann").Quota)

@@ -18,20 +18,20 @@ type Kind uint8
 
 // The kinds of records.
 const (
-	KindUser  Kind = 1
-	KindRole  Kind = 2
-	KindToken Kind = 3
-	KindQuota Kind = 4
-	// KindUserQuota is the record of a UserQuota.
-	KindUserQuota Kind = 5
-	// KindAuthDisabled is the record that DisableAuth sets.
-	KindAuthDisabled Kind = 6
+	kindUser  Kind = 1
+	kindRole  Kind = 2
+	kindToken Kind = 3
+	kindQuota Kind = 4
+	// kindUserQuota is the record of a UserQuota.
+	kindUserQuota Kind = 5
+	// kindAuthDisabled is the record that DisableAuth sets.
+	kindAuthDisabled Kind = 6
 )
 
 // String returns the kind's name.
 func (k Kind) String() string {
-	names := [...]string{KindUser: "user", KindRole: "role", KindToken: "token", KindQuota: "quota",
-		KindUserQuota: "user quota", KindAuthDisabled: "disabled authentication"}
+	names := [...]string{kindUser: "user", kindRole: "role", kindToken: "token", kindQuota: "quota",
+		kindUserQuota: "user quota", kindAuthDisabled: "disabled authentication"}
 	if k == 0 || int(k) >= len(names) {
 		return fmt.Sprintf("record of kind %d", uint8(k))
 	}
@@ -54,19 +54,19 @@ type Change struct {
 // example, a key range must not be empty, and a rule that grants Members or Admin must not have a
 // key range. Validate checks only roles. [State.Apply] checks the other kinds of changes.
 func (c Change) Validate() error {
-	if c.Kind != KindRole || c.Record == nil {
+	if c.Kind != kindRole || c.Record == nil {
 		return nil
 	}
 	role, err := c.role()
 	if err != nil {
-		return refuse(KindRole, "%v", err)
+		return refuse(kindRole, "%v", err)
 	}
 	for _, rule := range role.Rules {
 		if len(rule.To) > 0 && bytes.Compare(rule.From, rule.To) >= 0 {
-			return refuse(KindRole, "expected keys from %q to a greater one, found %q", rule.From, rule.To)
+			return refuse(kindRole, "expected keys from %q to a greater one, found %q", rule.From, rule.To)
 		}
 		if _, err := ParseRule(rule.String()); err != nil { // as the restore of a backup will
-			return refuse(KindRole, "%v", err)
+			return refuse(kindRole, "%v", err)
 		}
 	}
 	return nil
@@ -74,17 +74,17 @@ func (c Change) Validate() error {
 
 // Format returns the lowest entry format that supports the change: 4, 5 or 7.
 func (c Change) Format() uint32 {
-	if c.Kind == KindAuthDisabled {
+	if c.Kind == kindAuthDisabled {
 		return 7
 	}
-	if c.Kind == KindUserQuota || c.salted() {
+	if c.Kind == kindUserQuota || c.salted() {
 		return 5
 	}
 	return 4
 }
 
 func (c Change) salted() bool {
-	return c.Kind == KindToken && len(c.Record) > 0 && c.Record[0] == saltedVersion
+	return c.Kind == kindToken && len(c.Record) > 0 && c.Record[0] == saltedVersion
 }
 
 // String describes the change for log messages. If the record is damaged, String shows the part
@@ -94,27 +94,27 @@ func (c Change) salted() bool {
 func (c Change) String() string {
 	name, content := c.Name, ""
 	switch c.Kind {
-	case KindAuthDisabled:
+	case kindAuthDisabled:
 		if c.Record == nil {
 			return "enable authentication"
 		}
 		return "disable authentication"
-	case KindUser:
+	case kindUser:
 		u, _ := c.user()
 		content = fmt.Sprintf("roles %v", u.Roles)
-	case KindRole:
+	case kindRole:
 		r, _ := c.role()
 		content = fmt.Sprintf("rules %q", r.Rules)
-	case KindToken:
+	case kindToken:
 		if c.Name == forceName {
 			return forceName
 		}
 		t, _ := c.token()
 		name, content = t.ID(), "user "+t.User
-	case KindUserQuota:
+	case kindUserQuota:
 		q, _ := c.userQuota()
 		content = fmt.Sprintf("leases %d, watches %d, write rate %d", q.MaxLeases, q.MaxWatches, q.WriteRate)
-	case KindQuota:
+	case kindQuota:
 		q, _ := c.quota()
 		content = fmt.Sprintf("bytes %d, keys %d, rate %d", q.MaxBytes, q.MaxKeys, q.Rate)
 	}
@@ -136,7 +136,7 @@ func SetUser(u User) Change {
 	for _, role := range u.Roles {
 		b = appendText(b, role)
 	}
-	return Change{KindUser, u.Name, b}
+	return Change{kindUser, u.Name, b}
 }
 
 // SetRole returns a change that creates or replaces a role.
@@ -146,7 +146,7 @@ func SetRole(r Role) Change {
 		b = binary.LittleEndian.AppendUint16(b, uint16(rule.Rights))
 		b = appendText(appendText(appendText(b, rule.Group), string(rule.From)), string(rule.To))
 	}
-	return Change{KindRole, r.Name, b}
+	return Change{kindRole, r.Name, b}
 }
 
 // SetToken returns a change that creates or replaces the record of a token or a password.
@@ -157,56 +157,56 @@ func SetToken(t Token) Change {
 		b[0] = saltedVersion
 		b = append(b, t.Salt[:]...)
 	}
-	return Change{KindToken, string(t.Hash[:]), b}
+	return Change{kindToken, string(t.Hash[:]), b}
 }
 
 // SetQuota returns a change that creates or replaces the quota of a key prefix.
 func SetQuota(q Quota) Change {
 	b := binary.LittleEndian.AppendUint32([]byte{recordVersion, 0}, q.Rate)
 	b = binary.LittleEndian.AppendUint64(b, q.MaxBytes)
-	return Change{KindQuota, string(q.Prefix), binary.LittleEndian.AppendUint64(b, q.MaxKeys)}
+	return Change{kindQuota, string(q.Prefix), binary.LittleEndian.AppendUint64(b, q.MaxKeys)}
 }
 
 // SetUserQuota returns a change that creates or replaces a user's quota.
 func SetUserQuota(q UserQuota) Change {
 	b := binary.LittleEndian.AppendUint32([]byte{recordVersion, 0}, q.MaxLeases)
 	b = binary.LittleEndian.AppendUint32(b, q.MaxWatches)
-	return Change{KindUserQuota, q.User, binary.LittleEndian.AppendUint64(b, q.WriteRate)}
+	return Change{kindUserQuota, q.User, binary.LittleEndian.AppendUint64(b, q.WriteRate)}
 }
 
 // DisableAuth returns a change that disables authentication even if there are users. EnableAuth
 // undoes the change. A store without users does not keep this setting, so apply DisableAuth
 // together with the first SetUser, or later.
-func DisableAuth() Change { return Change{Kind: KindAuthDisabled, Record: []byte{recordVersion, 0}} }
+func DisableAuth() Change { return Change{Kind: kindAuthDisabled, Record: []byte{recordVersion, 0}} }
 
 // EnableAuth returns a change that undoes DisableAuth. The change is refused if there are users but
 // none of them has AdminRole.
-func EnableAuth() Change { return Change{Kind: KindAuthDisabled} }
+func EnableAuth() Change { return Change{Kind: kindAuthDisabled} }
 
 // Force returns a change that lets the other changes of the same call enable authentication although a member of the
 // cluster can't be reached. That member may serve anyone until it has caught up. Force itself changes nothing.
 func Force() Change {
 	// No token has this name, so every release accepts the change, and applies it alike.
-	return Change{Kind: KindToken, Name: forceName}
+	return Change{Kind: kindToken, Name: forceName}
 }
 
 const forceName = "force"
 
 // RemoveUser returns a change that removes a user, and also the user's tokens, password and quota. While
 // authentication is enabled, removing the last user is refused unless the same call has [DisableAuth].
-func RemoveUser(name string) Change { return Change{Kind: KindUser, Name: name} }
+func RemoveUser(name string) Change { return Change{Kind: kindUser, Name: name} }
 
 // RemoveRole returns a change that removes a role.
-func RemoveRole(name string) Change { return Change{Kind: KindRole, Name: name} }
+func RemoveRole(name string) Change { return Change{Kind: kindRole, Name: name} }
 
 // RemoveToken returns a change that removes a token.
-func RemoveToken(hash TokenHash) Change { return Change{Kind: KindToken, Name: string(hash[:])} }
+func RemoveToken(hash TokenHash) Change { return Change{Kind: kindToken, Name: string(hash[:])} }
 
 // RemoveQuota returns a change that removes the quota of a key prefix.
-func RemoveQuota(prefix []byte) Change { return Change{Kind: KindQuota, Name: string(prefix)} }
+func RemoveQuota(prefix []byte) Change { return Change{Kind: kindQuota, Name: string(prefix)} }
 
 // RemoveUserQuota returns a change that removes a user's quota.
-func RemoveUserQuota(user string) Change { return Change{Kind: KindUserQuota, Name: user} }
+func RemoveUserQuota(user string) Change { return Change{Kind: kindUserQuota, Name: user} }
 
 // Records returns the records of s as a list of changes. Applying these changes to an empty State
 // recreates the records.
@@ -233,15 +233,6 @@ func (s *State) Records() []Change {
 		all = append(all, DisableAuth())
 	}
 	return all
-}
-
-// Load returns the state with the given version and records. It is the inverse of State.Records.
-func Load(version uint64, records []Change) (*State, error) {
-	s, _, err := new(State).Apply(records)
-	if err == nil {
-		s.Version = version
-	}
-	return s, err
 }
 
 // count encodes a number of elements. One that is too large is refused when the record is read.

@@ -81,9 +81,6 @@ func (t Token) ID() string {
 	return t.Hash.ID()
 }
 
-// Expired reports whether the token has expired at the given time.
-func (t Token) Expired(now time.Time) bool { return !t.Expires.IsZero() && !now.Before(t.Expires) }
-
 // Quota limits the storage and the request rate for the keys that begin with Prefix. A limit of 0
 // means no limit.
 type Quota struct {
@@ -215,7 +212,7 @@ func (s *State) Apply(changes []Change) (next *State, all []Change, err error) {
 			return nil, nil, refuse(c.Kind, "change %d: %v", i+1, err)
 		}
 		all = append(all, c)
-		if c.Kind == KindUser && c.Record == nil { // also if the same changes make a new user of this name
+		if c.Kind == kindUser && c.Record == nil { // also if the same changes make a new user of this name
 			all = next.dropRecordsOf(c.Name, all)
 		}
 	}
@@ -242,16 +239,16 @@ func refuse(kind Kind, problem string, args ...any) error {
 // set applies one change. After an error s must be discarded.
 func (s *State) set(c Change) (err error) {
 	switch c.Kind {
-	case KindUser:
+	case kindUser:
 		return setRecord(s.users, c.Name, c, func() (*Subject, error) {
 			u, err := c.user()
 			return &Subject{User: u}, err
 		})
-	case KindRole:
+	case kindRole:
 		return setRecord(s.roles, c.Name, c, c.role)
-	case KindUserQuota:
+	case kindUserQuota:
 		return setRecord(s.limits, c.Name, c, c.userQuota)
-	case KindAuthDisabled:
+	case kindAuthDisabled:
 		if c.Name != "" {
 			return fmt.Errorf("expected no name, found %.20q", c.Name)
 		}
@@ -259,7 +256,7 @@ func (s *State) set(c Change) (err error) {
 			return c.read().check(nil)
 		}
 		return nil
-	case KindToken:
+	case kindToken:
 		if len(c.Name) == len(TokenHash{}) {
 			return setRecord(s.tokens, TokenHash([]byte(c.Name)), c, c.token)
 		}
@@ -267,7 +264,7 @@ func (s *State) set(c Change) (err error) {
 			_, err = c.token() // reports the length
 		}
 		return err
-	case KindQuota:
+	case kindQuota:
 		at, found := slices.BinarySearchFunc(s.quotas, []byte(c.Name), func(q Quota, prefix []byte) int {
 			return bytes.Compare(q.Prefix, prefix)
 		})
@@ -321,13 +318,13 @@ func (s *State) complete() error {
 	tokens := map[string][]Token{}
 	for _, t := range s.Tokens() {
 		if s.users[t.User] == nil {
-			return refuse(KindToken, "there is no user %q", t.User)
+			return refuse(kindToken, "there is no user %q", t.User)
 		}
 		tokens[t.User] = append(tokens[t.User], t)
 	}
 	for _, q := range s.UserQuotas() {
 		if s.users[q.User] == nil {
-			return refuse(KindUserQuota, "there is no user %q", q.User)
+			return refuse(kindUserQuota, "there is no user %q", q.User)
 		}
 	}
 	admin := false
@@ -336,7 +333,7 @@ func (s *State) complete() error {
 		for _, role := range u.Roles {
 			r, ok := s.sharedRole(role)
 			if !ok {
-				return refuse(KindUser, "%q has the role %q, which does not exist", u.Name, role)
+				return refuse(kindUser, "%q has the role %q, which does not exist", u.Name, role)
 			}
 			u.rules = append(u.rules, r.Rules...)
 			admin = admin || role == AdminRole
@@ -344,7 +341,7 @@ func (s *State) complete() error {
 		s.users[name] = u
 	}
 	if s.AuthEnabled() && !admin {
-		return refuse(KindUser,
+		return refuse(kindUser,
 			"expected at least one with the role %s, found none: nobody could change rights any more", AdminRole)
 	}
 	return nil

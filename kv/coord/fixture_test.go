@@ -12,6 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/kv/coord"
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
@@ -257,7 +258,7 @@ func (p *proxy) Txn(ctx context.Context, txn model.Txn) (model.TxnResult, error)
 }
 
 func (p *proxy) Range(ctx context.Context, opts model.RangeOptions) (model.RangeResult, error) {
-	if p.stale && opts.Revision == 0 && opts.Level.OfReplica() {
+	if p.stale && opts.Revision == 0 && kvop.AllowsStale(opts.Level) {
 		opts.Revision = max(model.Revision(opts.Level.Bound), 1)
 	}
 	return intercept(ctx, p, "Range", func(ctx context.Context) (model.RangeResult, error) {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/internal/api/scan/paging"
 	"github.com/ledgerkv/ledgerkv/internal/api/session"
 	"github.com/ledgerkv/ledgerkv/internal/api/session/once"
@@ -167,5 +168,5 @@ func (s *Session) ReportJobs(ctx context.Context, report model.JobReport) error 
 	if db, ok := s.Store.(model.DB); ok {
 		return db.ReportJobs(ctx, report)
 	}
-	return report.Validate()
+	return kvop.ValidateJobs(report)
 }

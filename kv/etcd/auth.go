@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/internal/api/rights"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/serve/service"
@@ -108,7 +109,7 @@ func (a *auth) AuthEnable(ctx context.Context, _ *pb.AuthEnableRequest) (*pb.Aut
 // checkRoot refuses to enable authentication unless root is an administrator who can log in.
 // certified is the name in the caller's certificate.
 func checkRoot(user *access.Subject, certified string) error {
-	valid := func(t access.Token) bool { return !t.Expired(time.Now()) }
+	valid := func(t access.Token) bool { return !kvop.Expired(t, time.Now()) }
 	switch {
 	case user == nil:
 		return rpctypes.ErrGRPCRootUserNotExist

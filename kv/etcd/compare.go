@@ -3,14 +3,15 @@ package etcd
 import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
 // comparison converts an etcd comparison to the store's. No key has a negative version or revision.
 func comparison(c *pb.Compare) model.Compare {
 	out := model.Compare{Key: c.Key, Operator: map[pb.Compare_CompareResult]model.Operator{
-		pb.Compare_EQUAL: model.Equal, pb.Compare_GREATER: model.Greater,
-		pb.Compare_LESS: model.Less, pb.Compare_NOT_EQUAL: model.NotEqual,
+		pb.Compare_EQUAL: kvop.Equal, pb.Compare_GREATER: kvop.Greater,
+		pb.Compare_LESS: kvop.Less, pb.Compare_NOT_EQUAL: kvop.NotEqual,
 	}[c.Result]}
 	if len(c.RangeEnd) > 0 {
 		out.Interval = true
@@ -20,22 +21,22 @@ func comparison(c *pb.Compare) model.Compare {
 	number, revision := int64(0), false
 	switch c.Target {
 	case pb.Compare_VERSION:
-		out.Target, number = model.TargetVersion, c.GetVersion()
+		out.Target, number = kvop.TargetVersion, c.GetVersion()
 	case pb.Compare_CREATE:
-		out.Target, number, revision = model.TargetCreate, c.GetCreateRevision(), true
+		out.Target, number, revision = kvop.TargetCreate, c.GetCreateRevision(), true
 	case pb.Compare_MOD:
-		out.Target, number, revision = model.TargetMod, c.GetModRevision(), true
+		out.Target, number, revision = kvop.TargetMod, c.GetModRevision(), true
 	case pb.Compare_LEASE:
-		out.Target, number = model.TargetLease, c.GetLease()
+		out.Target, number = kvop.TargetLease, c.GetLease()
 	case pb.Compare_VALUE:
-		out.Target, out.Value = model.TargetValue, c.GetValue()
+		out.Target, out.Value = kvop.TargetValue, c.GetValue()
 		return out
 	}
 	if revision {
 		out.Operator, number = shiftRevision(out.Operator, number)
 	}
 	out.Number = uint64(number)
-	sameLease := c.Target == pb.Compare_LEASE && (out.Operator == model.Equal || out.Operator == model.NotEqual)
+	sameLease := c.Target == pb.Compare_LEASE && (out.Operator == kvop.Equal || out.Operator == kvop.NotEqual)
 	if number < 0 && !sameLease { // clients may choose negative lease IDs
 		out.Operator, out.Number = compareNegative(out.Operator)
 	}
@@ -50,20 +51,20 @@ func shiftRevision(op model.Operator, number int64) (model.Operator, int64) {
 		return op, number
 	case number > 1:
 		return op, number - revisionOffset
-	case op == model.Less: // only a missing key
-		return model.Equal, 0
-	case op == model.Greater: // any existing key
-		return model.NotEqual, 0
-	case op == model.Equal: // never
-		return model.Less, 0
+	case op == kvop.Less: // only a missing key
+		return kvop.Equal, 0
+	case op == kvop.Greater: // any existing key
+		return kvop.NotEqual, 0
+	case op == kvop.Equal: // never
+		return kvop.Less, 0
 	}
-	return model.Greater, -1 // always
+	return kvop.Greater, -1 // always
 }
 
 // compareNegative converts a comparison with a negative number, whose result is the same for all keys.
 func compareNegative(op model.Operator) (model.Operator, uint64) {
-	if op == model.Equal || op == model.Less {
-		return model.Less, 0 // never
+	if op == kvop.Equal || op == kvop.Less {
+		return kvop.Less, 0 // never
 	}
-	return model.Less, 1<<64 - 1 // always
+	return kvop.Less, 1<<64 - 1 // always
 }

@@ -144,7 +144,7 @@ func (f *frontend) members(ctx context.Context) []Member {
 	awaitReplay(ctx, store.Group())
 	members = recordedMembers(store)
 	if s := server.Of(f.host); s != nil && slices.ContainsFunc(members, unknown) {
-		reports := s.Reports(ctx)
+		reports := s.Internal().Reports(ctx)
 		for i, m := range members {
 			members[i].Address = cmp.Or(m.Address, reports[m.Name].Etcd)
 		}
@@ -166,7 +166,7 @@ func awaitReplay(ctx context.Context, group *node.Group) {
 func recordedMembers(store *kv.Store) (members []Member) {
 	c, recorded := store.Members().Configuration, kvmachine.RecordedSettings(kvmachine.Of(store.Group()))
 	for _, m := range c.Members {
-		name := string(c.Label(m.ID))
+		name := string(clusterinfo.Label(c, m.ID))
 		peer := clusterinfo.PeerAddress(store.Host().Node(), m.ID, m.Address)
 		members = append(members,
 			Member{Name: name, Address: recorded[string(m.ID)].Etcd, Peer: cmp.Or(peer, name), Learner: !m.Voter})

@@ -18,6 +18,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/metadata"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/internal/api/rights"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/kv"
@@ -228,7 +229,7 @@ func TestARevokedPasswordStaysOutOfTheLog(t *testing.T) {
 	p, hash := openPorts(t, log), access.HashToken(releasedToken)
 	_, err = p.store.ChangeAccess(t.Context(), 0, access.SetToken(access.Password(root, hash, [16]byte{})))
 	require.NoError(t, err)
-	revoke := &rpc.ChangeAccessArgs{Changes: []rpc.AccessRecord{{Kind: uint8(access.KindToken), Name: hash[:], Removed: true}}}
+	revoke := &rpc.ChangeAccessArgs{Changes: []rpc.AccessRecord{{Kind: uint8(kvop.AccessToken), Name: hash[:], Removed: true}}}
 	for range 2 { // The second time there is no such record.
 		require.NoError(t, p.as(root).call("kv", rpc.VerbChangeAccess, revoke))
 	}

@@ -10,6 +10,7 @@ import (
 	"go.etcd.io/etcd/api/v3/version"
 
 	"github.com/ledgerkv/ledgerkv/internal/serve/service"
+	"github.com/ledgerkv/ledgerkv/internal/store/clusterinfo"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/raft"
@@ -128,7 +129,7 @@ func (m *maintenance) MoveLeader(ctx context.Context, r *pb.MoveLeaderRequest) (
 	err := m.run(ctx, &request, func(ctx context.Context) error {
 		c := m.group.Members().Configuration
 		for _, member := range c.Members {
-			if idOf(string(c.Label(member.ID))) == r.TargetID {
+			if idOf(string(clusterinfo.Label(c, member.ID))) == r.TargetID {
 				request.Change = "to " + string(member.ID)
 				return m.store.Transfer(ctx, member.ID)
 			}

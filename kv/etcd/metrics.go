@@ -12,7 +12,6 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/serve/monitor"
 	"github.com/ledgerkv/ledgerkv/internal/serve/service"
-	"github.com/ledgerkv/ledgerkv/kv/server"
 )
 
 // serveMetrics adds /metrics, for the callers who may see that page of the admin port.
@@ -46,8 +45,10 @@ func (s *Server) checkMetrics(r *http.Request) (status int, refusal error) {
 	if s.svc.HadUsers() {
 		return http.StatusUnauthorized, errors.New("the cluster has users, and this port needs server.Frontend to identify them")
 	}
-	if _, err := server.CertifiedUser(r); err != nil && !s.opts.TLS.TakesPlain() {
-		return http.StatusUnauthorized, err
+	certified := r.TLS != nil && len(r.TLS.VerifiedChains) > 0
+	if !certified && !s.opts.TLS.TakesPlain() {
+		return http.StatusUnauthorized,
+			errors.New("expected a client certificate of the cluster's authority, found none")
 	}
 	return http.StatusOK, nil
 }

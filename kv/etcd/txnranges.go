@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -35,7 +36,7 @@ type rereader struct {
 }
 
 func (r *rereader) walk(ctx context.Context, txn *model.Txn, result *model.TxnResult) (err error) {
-	ops := txn.Branch(result.Succeeded)
+	ops := kvop.Branch(txn, result.Succeeded)
 	for i := 0; i < len(ops) && err == nil; i++ {
 		switch op, got := &ops[i], &result.Results[i]; op.Kind {
 		case model.OpPut:

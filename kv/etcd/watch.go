@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/internal/api/limits/budget"
 	"github.com/ledgerkv/ledgerkv/internal/serve/service"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
@@ -197,7 +198,7 @@ func (s *watchStream) create(r *pb.WatchCreateRequest) error {
 		if _, newest := kvmachine.Revisions(s.server.group); r.StartRevision == 0 {
 			opts.Revision = newest + 1
 		}
-		return cmp.Or(overQuota, opts.Validate())
+		return cmp.Or(overQuota, kvop.ValidateWatch(opts))
 	}
 	err := s.server.streamError(ctx, s.server.store.WhileKeepingUp(ctx,
 		func(ctx context.Context) error { return s.server.runInStream(ctx, request, begin) }))

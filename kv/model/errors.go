@@ -37,9 +37,6 @@ var (
 	// cluster was either restored from a backup, or recovered after losing a majority of its
 	// voters. Discard what you have read, and start again. See InvalidError.
 	ErrRestored = errors.New("the cluster was restored to an earlier state")
-	// ErrMalformed means that a write is not encoded correctly, or has an invalid session sequence
-	// number. See InvalidError.
-	ErrMalformed = errors.New("malformed")
 )
 
 // InvalidError reports an invalid request. Nothing was done, and a retry normally fails too.

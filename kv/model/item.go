@@ -5,7 +5,7 @@ import "github.com/ledgerkv/ledgerkv/statemachine"
 // Revision is a counter that numbers the successive states of a store. A new store is at revision
 // 0. A write that changes keys or streams normally adds 1 to the revision. The revision can grow by
 // more than 1 in a restore, in a very large range delete, or in a transaction that contains
-// [NextRevision].
+// [OpNextRevision].
 type Revision = statemachine.Revision
 
 // Latest selects the newest revision when it is passed as the revision to read.

@@ -6,18 +6,17 @@ import (
 	"time"
 )
 
-// LevelKind is the kind of a ReadLevel. Its numeric values are part of the client protocol.
+// LevelKind is the kind of a ReadLevel. To select a level, use Linearizable, Local and so on.
 type LevelKind uint8
 
-// The values of ReadLevel.Kind. To select a level, use Linearizable, Local and so on instead of
-// these constants.
+// These numbers are part of the client protocol, so they must not change.
 const (
-	LevelLinearizable    LevelKind = 0
-	LevelLocal           LevelKind = 1
-	LevelLease           LevelKind = 2
-	LevelAtLeastIndex    LevelKind = 3
-	LevelAtLeastRevision LevelKind = 4
-	LevelMaxStaleness    LevelKind = 5
+	levelLinearizable    LevelKind = 0
+	levelLocal           LevelKind = 1
+	levelLease           LevelKind = 2
+	levelAtLeastIndex    LevelKind = 3
+	levelAtLeastRevision LevelKind = 4
+	levelMaxStaleness    LevelKind = 5
 )
 
 // ReadLevel selects how up to date a read must be. Use Linearizable (the zero value), Lease, Local,
@@ -34,18 +33,18 @@ var (
 	// Linearizable reads see every write that completed before they began. They normally cost a
 	// round trip from the leader to a quorum. Concurrent reads share that round trip. A read on a
 	// follower also costs a round trip to the leader. Linearizable reads need a leader.
-	Linearizable = ReadLevel{Kind: LevelLinearizable}
+	Linearizable = ReadLevel{Kind: levelLinearizable}
 	// Local reads see whatever the replica has applied, however old. They work even if the replica
 	// is cut off from the other nodes. However, if authentication is enabled, such a replica may
 	// refuse remote clients. After a crash, Local reads may fail with node.ErrNotReady until the
 	// group has a leader. A new replica answers only once it has caught up for the first time.
-	Local = ReadLevel{Kind: LevelLocal}
+	Local = ReadLevel{Kind: levelLocal}
 	// Lease reads are linearizable reads that use a leader lease. A leader lease is a quorum's
 	// time-limited promise to elect no other leader. While the leader holds that lease, it serves
 	// Lease reads without contacting other nodes. Lease reads require that the rates of the nodes'
 	// monotonic clocks differ by less than 10%. On followers, and in groups without
 	// node.GroupOptions.Lease, Lease reads run as Linearizable reads.
-	Lease = ReadLevel{Kind: LevelLease}
+	Lease = ReadLevel{Kind: levelLease}
 )
 
 // AtLeastIndex returns a level that waits until the replica has applied the log up to index. For
@@ -56,14 +55,14 @@ var (
 // the read fails with [ErrRestored] once the leader confirms that index is beyond the last
 // committed entry.
 func AtLeastIndex(index Index) ReadLevel {
-	return ReadLevel{Kind: LevelAtLeastIndex, Bound: uint64(index)}
+	return ReadLevel{Kind: levelAtLeastIndex, Bound: uint64(index)}
 }
 
 // AtLeastRevision returns a level that waits until the replica has reached revision. Pass the
 // revision of your own write to see that write on any replica. The read fails with [ErrRestored] if a
 // restore may have lost that revision.
 func AtLeastRevision(revision Revision) ReadLevel {
-	return ReadLevel{Kind: LevelAtLeastRevision, Bound: uint64(revision)}
+	return ReadLevel{Kind: levelAtLeastRevision, Bound: uint64(revision)}
 }
 
 // MaxStaleness returns a level that lets a read be out of date by at most d. The read sees every
@@ -74,49 +73,42 @@ func AtLeastRevision(revision Revision) ReadLevel {
 // Once that knowledge is older than d/2, a read renews it in the background. So a replica that is
 // read steadily keeps answering for between about d/2 and d after it loses the majority.
 func MaxStaleness(d time.Duration) ReadLevel {
-	return ReadLevel{Kind: LevelMaxStaleness, Bound: uint64(d)}
+	return ReadLevel{Kind: levelMaxStaleness, Bound: uint64(d)}
 }
 
 // String describes the level.
 func (l ReadLevel) String() string {
 	switch l.Kind {
-	case LevelLinearizable:
+	case levelLinearizable:
 		return "linearizable"
-	case LevelLocal:
+	case levelLocal:
 		return "local"
-	case LevelLease:
+	case levelLease:
 		return "lease"
-	case LevelAtLeastIndex:
+	case levelAtLeastIndex:
 		return fmt.Sprintf("at least index %d", l.Bound)
-	case LevelAtLeastRevision:
+	case levelAtLeastRevision:
 		return fmt.Sprintf("at least revision %d", l.Bound)
-	case LevelMaxStaleness:
-		return fmt.Sprintf("at most %v old", l.Staleness())
+	case levelMaxStaleness:
+		return fmt.Sprintf("at most %v old", time.Duration(l.Bound))
 	}
 	return fmt.Sprintf("level(%d)", uint8(l.Kind))
 }
 
-// Staleness returns the duration of a MaxStaleness level.
-func (l ReadLevel) Staleness() time.Duration { return time.Duration(l.Bound) }
-
-// OfReplica reports whether the level allows stale reads. It returns false only for [Linearizable]
-// and [Lease].
-func (l ReadLevel) OfReplica() bool { return l.Kind != LevelLinearizable && l.Kind != LevelLease }
-
 // Validate fails with an *InvalidError if the level is unknown or its bound is invalid.
 func (l ReadLevel) Validate() error {
 	switch {
-	case l.Kind > LevelMaxStaleness:
+	case l.Kind > levelMaxStaleness:
 		return &InvalidError{
 			Field:   "level",
-			Problem: fmt.Sprintf("expected one of those known here, 0 to %d, found %v", LevelMaxStaleness, l),
+			Problem: fmt.Sprintf("expected one of those known here, 0 to %d, found %v", levelMaxStaleness, l),
 		}
-	case l.Kind <= LevelLease && l.Bound != 0:
+	case l.Kind <= levelLease && l.Bound != 0:
 		return &InvalidError{Field: "level", Problem: fmt.Sprintf("expected no bound with %v, found %d", l, l.Bound)}
-	case l.Kind == LevelMaxStaleness && l.Bound > math.MaxInt64:
+	case l.Kind == levelMaxStaleness && l.Bound > math.MaxInt64:
 		return &InvalidError{
 			Field:   "level",
-			Problem: fmt.Sprintf("expected a staleness of 0 or more, found %v", l.Staleness()),
+			Problem: fmt.Sprintf("expected a staleness of 0 or more, found %v", time.Duration(l.Bound)),
 		}
 	}
 	return nil

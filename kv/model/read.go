@@ -15,9 +15,6 @@ type GetOptions struct {
 	Revision Revision
 }
 
-// Validate fails with an *InvalidError if the options are invalid.
-func (o GetOptions) Validate() error { return o.Level.Validate() }
-
 // GetResult is the result of a get.
 type GetResult struct {
 	Item Item

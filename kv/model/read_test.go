@@ -64,8 +64,8 @@ func TestRangeOptionsValidate(t *testing.T) {
 		require.ErrorAs(t, o.Validate(), &invalid, name)
 	}
 	require.ErrorIs(t, model.RangeOptions{From: append(long, 'k')}.Validate(), model.ErrTooLarge)
-	require.NoError(t, model.GetOptions{Level: model.Local, Revision: 9}.Validate())
-	require.Error(t, model.GetOptions{Level: model.ReadLevel{Kind: 6}}.Validate())
+	require.NoError(t, model.Local.Validate())
+	require.Error(t, model.ReadLevel{Kind: 6}.Validate())
 }
 
 func TestKeyLimits(t *testing.T) {

@@ -141,45 +141,18 @@ func TrimStream(stream string, offset uint64) Op {
 func (k OpKind) OnStreams() bool { return (k >= OpAppend && k <= OpDeleteStream) || k == OpTrimStream }
 
 // OnStreams reports whether the target is a property of a stream instead of a key.
-func (t Target) OnStreams() bool { return t >= TargetNextOffset && t <= TargetSeen }
+func (t Target) OnStreams() bool { return t >= targetNextOffset && t <= targetSeen }
 
 // NextOffset returns the left side of a comparison: the offset that a stream's next message will
 // get. For a missing stream, that offset is 0.
-func NextOffset(stream string) StreamOf { return StreamOf{TargetNextOffset, stream} }
+func NextOffset(stream string) Property[uint64] {
+	return Property[uint64]{target: targetNextOffset, key: []byte(stream)}
+}
 
 // StreamGeneration returns the left side of a comparison: the stream's [StreamInfo.Generation]. For
 // a missing stream, the generation is 0.
-func StreamGeneration(stream string) StreamOf { return StreamOf{TargetGeneration, stream} }
-
-// StreamSeen returns a comparison that detects lost messages. The comparison fails only if the
-// given revision was lost when the cluster was restored to an earlier state; see [ErrRestored].
-// Pass the revision at which you read the stream. Use the comparison to avoid committing results
-// computed from lost messages.
-func StreamSeen(stream string, revision Revision) Compare {
-	return StreamOf{TargetSeen, stream}.Equals(uint64(revision))
-}
-
-// StreamOf is the left side of a comparison, as returned by NextOffset or StreamGeneration.
-type StreamOf struct {
-	target Target
-	stream string
-}
-
-// Equals returns a comparison that holds if the stream's next offset or generation is n.
-func (v StreamOf) Equals(n uint64) Compare { return v.compare(Equal, n) }
-
-// NotEquals returns a comparison that holds if the stream's next offset or generation is not n.
-func (v StreamOf) NotEquals(n uint64) Compare { return v.compare(NotEqual, n) }
-
-// Less returns a comparison that holds if the stream's next offset or generation is less than n.
-func (v StreamOf) Less(n uint64) Compare { return v.compare(Less, n) }
-
-// Greater returns a comparison that holds if the stream's next offset or generation is greater than
-// n.
-func (v StreamOf) Greater(n uint64) Compare { return v.compare(Greater, n) }
-
-func (v StreamOf) compare(op Operator, n uint64) Compare {
-	return Compare{Target: v.target, Operator: op, Key: []byte(v.stream), Number: n}
+func StreamGeneration(stream string) Property[uint64] {
+	return Property[uint64]{target: targetGeneration, key: []byte(stream)}
 }
 
 // ValidateStream fails with an *InvalidError unless name is 1 to 255 bytes of UTF-8

@@ -1,12 +1,6 @@
 package model
 
-import (
-	"errors"
-	"fmt"
-	"time"
-
-	"github.com/ledgerkv/ledgerkv/internal/api/limits/kvlimit"
-)
+import "time"
 
 // StreamReadOptions select the messages that DB.ReadStream returns. The zero value reads one page from
 // offset 0, linearizably, and does not wait.
@@ -41,19 +35,6 @@ type StreamReadOptions struct {
 	Level ReadLevel
 }
 
-// Validate returns an error that joins one *InvalidError for each invalid field, or nil.
-func (o StreamReadOptions) Validate() error {
-	return errors.Join(notNegative("limit", o.Limit), notNegative("max bytes", o.MaxBytes),
-		notNegative("wait", o.Wait), o.Level.Validate())
-}
-
-func notNegative[T int | time.Duration](field string, value T) error {
-	if value >= 0 {
-		return nil
-	}
-	return &InvalidError{Field: field, Problem: fmt.Sprintf("expected at least 0, found %v", value)}
-}
-
 // StreamPage is the result of DB.ReadStream.
 type StreamPage struct {
 	// Messages have consecutive offsets. Their keys and bodies may share one allocation, so
@@ -82,18 +63,6 @@ type StreamListOptions struct {
 	// Limit is the maximum number of streams to return; 0 means 1,000.
 	Limit int
 	Level ReadLevel
-}
-
-// Validate returns an error that joins one *InvalidError for each invalid field, or nil.
-func (o StreamListOptions) Validate() error {
-	var prefix, after error
-	if len(o.Prefix) > kvlimit.MaxStreamNameBytes {
-		prefix = tooLarge("prefix", "bytes", kvlimit.MaxStreamNameBytes, len(o.Prefix))
-	}
-	if len(o.After) > kvlimit.MaxStreamNameBytes {
-		after = tooLarge("after", "bytes", kvlimit.MaxStreamNameBytes, len(o.After))
-	}
-	return errors.Join(prefix, after, notNegative("limit", o.Limit), o.Level.Validate())
 }
 
 // StreamList is the result of DB.Streams.

@@ -1,13 +1,6 @@
 package model
 
-import (
-	"errors"
-	"fmt"
-	"time"
-)
-
-// maxCursors is how many cursors one wait can have.
-const maxCursors = 1 << 14
+import "time"
 
 // StreamCursor is a reader's place in a stream. It is ready if the stream's next offset is above
 // Offset, or if the stream does not have the expected Generation. A read at a ready cursor returns
@@ -38,27 +31,6 @@ type StreamWaitOptions struct {
 	// The reads begin at a random ready cursor, so no stream starves. Each gets an equal share of the bytes that are
 	// left, but at least a sixteenth of MaxBytes. Cursors that get no turn stay ready for the next call.
 	MaxBytes int
-}
-
-// Validate returns an error that joins one *InvalidError for each invalid field, or nil.
-func (o StreamWaitOptions) Validate() error {
-	return errors.Join(validateCursors(o.Cursors), notNegative("wait", o.Wait), notNegative("max bytes", o.MaxBytes),
-		o.Level.Validate())
-}
-
-func validateCursors(cursors []StreamCursor) error {
-	if len(cursors) == 0 {
-		return &InvalidError{Field: "cursors", Problem: "expected at least one, found none"}
-	}
-	if len(cursors) > maxCursors {
-		return tooLarge("cursors", "cursors", maxCursors, len(cursors))
-	}
-	for i := range cursors {
-		if err := ValidateStream(cursors[i].Stream); err != nil {
-			return fmt.Errorf("cursor %d: %w", i, err)
-		}
-	}
-	return nil
 }
 
 // StreamWaitResult is the result of WaitStreams.

@@ -33,7 +33,7 @@ const (
 	OpSetDefaultRetention OpKind = 18
 	// OpDeleteStream removes a stream.
 	OpDeleteStream OpKind = 19
-	// OpNextRevision starts a new revision for the writes after it; see NextRevision.
+	// OpNextRevision starts a new revision for the writes after it. Imports use it.
 	OpNextRevision OpKind = 23
 	// OpTrimStream removes the oldest messages of a stream.
 	OpTrimStream OpKind = 24
@@ -198,7 +198,7 @@ func (o Op) validate(depth int) error {
 // Txn is an atomic transaction with comparisons and two lists of operations, called branches. If
 // all comparisons hold, the success branch is executed. Otherwise the failure branch is executed.
 // Comparisons see the state before the transaction; each operation sees the effects of the earlier
-// operations. A branch may write a key only once, unless a NextRevision separates the writes.
+// operations. A branch may write a key only once, unless an OpNextRevision separates the writes.
 //
 // Begin a transaction with If or Do; the zero value is an empty transaction. A read-only
 // transaction (ReadOnly) adds no entry to the log, and any replica can execute it.
@@ -244,14 +244,6 @@ func (t Txn) Else(ops ...Op) Txn {
 func (t Txn) At(level ReadLevel) Txn {
 	t.Level = level
 	return t
-}
-
-// Branch returns the success branch if succeeded is true, and otherwise the failure branch.
-func (t *Txn) Branch(succeeded bool) []Op {
-	if succeeded {
-		return t.Success
-	}
-	return t.Failure
 }
 
 // ReadOnly reports whether the transaction has no write in either branch and no reservation.

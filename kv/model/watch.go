@@ -1,7 +1,5 @@
 package model
 
-import "fmt"
-
 // WatchOptions select the keys to watch and the revision to start at. The zero value watches all
 // future changes of all keys. DB.Watch copies Prefix, From and To, so the caller may reuse them
 // once Watch has returned.
@@ -33,21 +31,6 @@ type WatchOptions struct {
 	// batch is read at a single revision when you start iterating over the watch, and is held in
 	// memory as a whole. With Initial, Revision must be 0.
 	Initial bool
-}
-
-// Bounds returns the selected interval [from, to). If there is no upper bound, to is nil.
-func (o WatchOptions) Bounds() (from, to []byte) { return o.keys().Bounds() }
-
-func (o WatchOptions) keys() RangeOptions {
-	return RangeOptions{Prefix: o.Prefix, From: o.From, To: o.To}
-}
-
-// Validate returns an *InvalidError if the options are invalid.
-func (o WatchOptions) Validate() error {
-	if o.Initial && o.Revision != Latest {
-		return &InvalidError{Field: "revision", Problem: fmt.Sprintf("expected 0 with Initial, found %d", o.Revision)}
-	}
-	return o.keys().Validate()
 }
 
 // Event is a change of a key.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/serve/service"
 	"github.com/ledgerkv/ledgerkv/kv"
@@ -40,7 +41,7 @@ func (h handler) changeAccess(
 		if !c.Removed {
 			changes[i].Record = c.Record
 		}
-		if changes[i].Kind != access.KindQuota && !r.Users {
+		if changes[i].Kind != kvop.AccessQuota && !r.Users {
 			users := h.svc.Users().Name
 			if !h.svc.Sight(r.Who).Names(users) {
 				users = "another store"
@@ -71,7 +72,7 @@ func checkFirstUser(state *access.State, certified string, changes []access.Chan
 		return nil
 	}
 	for _, t := range next.Tokens() {
-		if isAdmin(next.User(t.User)) && !t.Expired(time.Now()) {
+		if isAdmin(next.User(t.User)) && !kvop.Expired(t, time.Now()) {
 			return nil
 		}
 	}

@@ -19,10 +19,11 @@ import (
 //	/          a view of the whole cluster
 //	/console/  keys, changes, streams, logs, leases, locks and backups; see AdminAccess.Data
 //	/cluster   the view of the cluster as JSON
-//	/healthz   503 with the problems that Server.Unhealthy returns, or 200 if there are none
+//	/healthz   503 with the problems that usually need an operator, or 200 if there are none: stalled event
+//	           loops, a lost or cloned data directory, stopped or damaged replicas, and refused backups
 //	/livez     503 with the problems that a restart may fix, or 200 if there are none: stalled event
 //	           loops and stopped replicas, but not a group that could not be opened
-//	/readyz    503 with the problems that Server.Unready returns, or 200 if there are none
+//	/readyz    503 with the reasons why the node should get no requests, or 200 if there are none
 //	           (with ?exclude=linearizable_read, those of kv.Host.Readable)
 //	/metrics   Prometheus metrics
 //	/status    the result of Server.Report as JSON

@@ -154,7 +154,7 @@ func (s *Server) certificateSuffices(r *http.Request) bool {
 	if s.opts.AdminAccess.Status != "" || s.opts.Identify != nil || !s.svc.MissesUsers() {
 		return false
 	}
-	_, err := CertifiedUser(r)
+	_, err := certifiedUser(r)
 	return err == nil
 }
 
@@ -234,7 +234,7 @@ func (s *Server) identifyCaller(r *http.Request) (user string, err error) {
 	if who, found := s.console.Session(r); found {
 		return s.svc.Identify(who)
 	}
-	name, uncertified := CertifiedUser(r)
+	name, uncertified := certifiedUser(r)
 	user, err = s.svc.Identify(rpc.Credentials{Name: name})
 	return user, cmp.Or(err, uncertified)
 }
@@ -248,9 +248,9 @@ func bearerToken(r *http.Request) string {
 	return strings.TrimSpace(token)
 }
 
-// CertifiedUser returns the common name of the client's certificate. It fails if the client
+// certifiedUser returns the common name of the client's certificate. It fails if the client
 // presented no certificate from the cluster's certificate authority.
-func CertifiedUser(r *http.Request) (user string, err error) {
+func certifiedUser(r *http.Request) (user string, err error) {
 	if r.TLS == nil || len(r.TLS.VerifiedChains) == 0 {
 		return "", errors.New("expected a client certificate of the cluster's authority, found none")
 	}

@@ -47,11 +47,11 @@ var defaultAdminTimeouts = adminTimeouts{
 	header: 5 * time.Second, body: 10 * time.Second, answer: time.Minute, idle: time.Minute,
 }
 
-// ServeAdmin serves the pages of [Server.Admin] on l, and closes l before returning. It limits the
+// serveAdmin serves the pages of [Server.Admin] on l, and closes l before returning. It limits the
 // number of connections, so that they cannot exhaust the node's file descriptors. It also
 // disconnects slow clients. It blocks until Close is called, and then returns nil. If the listener
-// fails first, ServeAdmin returns that error. With the data pages, it refuses the listeners that Serve does.
-func (s *Server) ServeAdmin(l net.Listener) error {
+// fails first, serveAdmin returns that error. With the data pages, it refuses the listeners that Serve does.
+func (s *Server) serveAdmin(l net.Listener) error {
 	if s.opts.AdminAccess.showsData() {
 		if err := s.svc.AdmitPort(consolePort, l, s.opts.TLS, s.opts.Insecure); err != nil {
 			return fmt.Errorf("server: %w", err)

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/ledgerkv/ledgerkv/internal/serve/service"
+	"github.com/ledgerkv/ledgerkv/internal/store/clusterinfo"
 	"github.com/ledgerkv/ledgerkv/kv/server/internal/console"
 	"github.com/ledgerkv/ledgerkv/node"
 )
@@ -35,7 +36,7 @@ func (s *Server) consoleGroups() (groups []console.Group) {
 		}
 		var reached, others []string
 		for _, m := range g.Members.Members {
-			name := string(g.Members.Label(m.ID))
+			name := string(clusterinfo.Label(g.Members, m.ID))
 			if connected[m.ID] {
 				reached = append(reached, name)
 			} else if m.ID != n.ID() {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
+	"github.com/ledgerkv/ledgerkv/internal/serve/monitor"
 	"github.com/ledgerkv/ledgerkv/internal/serve/overview"
 )
 
@@ -46,3 +47,11 @@ func Translate(s *Server, err error) *rpc.Error { return s.translate(err) }
 func (s *Server) Overview(ctx context.Context) *overview.Cluster { return s.overview.Look(ctx) }
 
 var TablesOf = (*Server).tables
+
+const RoleStopped = roleStopped
+
+func (s *Server) ServeAdmin(l net.Listener) error { return s.serveAdmin(l) }
+
+// Unready and Unhealthy return the problems that /readyz and /healthz show.
+func (s *Server) Unready() []string   { return s.monitor.Problems(monitor.Unready) }
+func (s *Server) Unhealthy() []string { return s.monitor.Problems(monitor.Unhealthy) }

@@ -192,7 +192,7 @@ type frontend struct {
 
 func (f *frontend) Serve(endpoint string, l net.Listener) error {
 	if endpoint == "admin" {
-		return f.ServeAdmin(l)
+		return f.serveAdmin(l)
 	}
 	return f.Server.Serve(l)
 }

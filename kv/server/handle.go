@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"sync"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/internal/api/rights"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/api/scan/inspect"
@@ -157,7 +158,7 @@ func describe(r *service.Request, args rpc.Message) error {
 	case *rpc.GetArgs:
 		r.Key, r.Level, r.AnyReplica = a.Key, &a.Level, a.AnyReplica
 		r.ReadRevision = a.Revision
-		return cmp.Or(model.ValidateKey(a.Key), a.Validate())
+		return cmp.Or(model.ValidateKey(a.Key), a.Level.Validate())
 	case *rpc.RangeArgs:
 		r.From, r.To = a.Bounds()
 		r.Level, r.AnyReplica = &a.Level, a.AnyReplica
@@ -184,19 +185,19 @@ func describe(r *service.Request, args rpc.Message) error {
 		return a.Txn.Validate()
 	case *rpc.ReadStreamArgs:
 		r.Stream, r.Level, r.AnyReplica = a.Stream, &a.Level, a.AnyReplica
-		return cmp.Or(model.ValidateStream(a.Stream), a.Validate())
+		return cmp.Or(model.ValidateStream(a.Stream), kvop.ValidateStreamRead(a.StreamReadOptions))
 	case *rpc.WaitStreamsArgs:
 		r.Cursors, r.Level, r.AnyReplica = a.Cursors, &a.Level, a.AnyReplica
-		return a.Validate()
+		return kvop.ValidateStreamWait(a.StreamWaitOptions)
 	case *rpc.StreamsArgs:
 		r.Stream, r.Level, r.AnyReplica = a.Prefix, &a.Level, a.AnyReplica
-		return a.Validate()
+		return kvop.ValidateStreamList(a.StreamListOptions)
 	case *rpc.ReportJobsArgs:
 		r.Key = []byte(consumerkeys.OfStream(a.Stream) + a.Consumer + "/")
 		if a.Periodic {
 			r.Key = []byte(consumerkeys.OfPeriodic(a.Stream, a.Consumer))
 		}
-		return model.JobReport(*a).Validate()
+		return kvop.ValidateJobs(model.JobReport(*a))
 	case *rpc.AppendArgs:
 		r.Entries, r.EntryBytes = 1, len(a.Body)
 	case *rpc.AppendBatchArgs:

@@ -30,9 +30,9 @@ func (s *Server) membersOf(c raft.Configuration) []model.Member {
 	var out []model.Member
 	for _, m := range c.Members {
 		known := s.member(m)
-		member := model.Member{ID: string(c.Label(m.ID)), Peer: known.Peer, Client: known.Client, Voter: m.Voter,
-			Priority: m.Priority, WasVoter: m.WasVoter, Leaves: m.Leaves, Promote: m.Promote,
-			Replaces: string(c.Label(m.Replaces))}
+		member := model.Member{ID: string(clusterinfo.Label(c, m.ID)), Peer: known.Peer, Client: known.Client,
+			Voter: m.Voter, Priority: m.Priority, WasVoter: m.WasVoter, Leaves: m.Leaves, Promote: m.Promote,
+			Replaces: string(clusterinfo.Label(c, m.Replaces))}
 		if m.Directory != [16]byte{} {
 			member.Directory = append(member.Directory, m.Directory[:]...)
 		}
@@ -116,7 +116,8 @@ func (h handler) members(ctx context.Context, g service.Group, args *rpc.Members
 		return nil, err
 	}
 	in := st.Members
-	out := &rpc.MembersResult{Cluster: h.opts.Cluster, Leader: string(in.Configuration.Label(st.Role.Leader)),
+	leader := clusterinfo.Label(in.Configuration, st.Role.Leader)
+	out := &rpc.MembersResult{Cluster: h.opts.Cluster, Leader: string(leader),
 		Term: uint64(st.Role.Term), Members: h.membersOf(in.Configuration),
 		SeenIndex: uint64(in.ID.Index), SeenTerm: uint64(in.ID.Term), Joint: in.Configuration.Joint,
 		Committed: st.Commit >= in.ID.Index, Last: uint64(st.Last)}
@@ -132,11 +133,11 @@ func (s *Server) addProgress(members []model.Member, st *node.Status) {
 	c := st.Members.Configuration
 	for i := range members {
 		m := &members[i]
-		if m.ID == string(c.Label(st.Role.Leader)) {
+		if m.ID == string(clusterinfo.Label(c, st.Role.Leader)) {
 			m.Known, m.Match = true, model.Index(st.Synced)
 		}
 		for _, p := range st.Peers {
-			if string(c.Label(p.ID)) == m.ID {
+			if string(clusterinfo.Label(c, p.ID)) == m.ID {
 				m.Known, m.Match, m.Heard = true, model.Index(p.Match), st.Now.Sub(p.Heard)
 			}
 		}
@@ -161,7 +162,7 @@ func (s *Server) nodes() *rpc.MembersResult {
 			// By name, because a node that rejoins has two IDs.
 			reaches := func(p node.PeerState) bool { return p.Connected && p.ID.Name() == m.ID.Name() }
 			if m.ID.Name() != n.ID().Name() && !slices.ContainsFunc(peers, reaches) {
-				out.Unreachable = append(out.Unreachable, string(all.Label(m.ID)))
+				out.Unreachable = append(out.Unreachable, string(clusterinfo.Label(all, m.ID)))
 			}
 			var hosts []string
 			if i := slices.IndexFunc(peers, reaches); i >= 0 {

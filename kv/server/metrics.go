@@ -55,16 +55,3 @@ func (s *Server) Describe(out chan<- *prometheus.Desc) { s.monitor.Describe(out)
 // Collect implements prometheus.Collector. It waits at most a second for the replicas to report
 // their status.
 func (s *Server) Collect(out chan<- prometheus.Metric) { s.monitor.Collect(out) }
-
-// Unready returns the reasons why the node should get no requests at the moment, or nil.
-func (s *Server) Unready() []string { return s.monitor.Problems(monitor.Unready) }
-
-// Unhealthy returns the problems that usually need an operator, or nil. It reports these problems:
-//
-//   - An internal event loop has stalled.
-//   - The data directory was removed or replaced ([node.Node.DirectoryLost]).
-//   - Another process runs on a copy of the data directory ([node.Node.Cloned]).
-//   - A replica has stopped or could not be opened.
-//   - A replica's state is damaged or incomplete.
-//   - The archive refuses the cluster's backups. The node stays ready.
-func (s *Server) Unhealthy() []string { return s.monitor.Problems(monitor.Unhealthy) }

@@ -116,8 +116,8 @@ type Options struct {
 	inMemory bool
 }
 
-// Validate checks the options, and returns an error that lists all problems found.
-func (o Options) Validate() error {
+// validate checks the options, and returns an error that lists all problems found.
+func (o Options) validate() error {
 	var faults []error
 	fault := func(format string, args ...any) { faults = append(faults, fmt.Errorf("server: "+format, args...)) }
 	opening := o.Node == nil && o.id != ""

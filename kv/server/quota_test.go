@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/kv/access"
 )
@@ -23,7 +24,7 @@ func TestQuotasAreChargedToTheCaller(t *testing.T) {
 			access.SetUserQuota(access.UserQuota{User: "alice", MaxLeases: 1, WriteRate: 10}),
 			access.SetQuota(access.Quota{Prefix: []byte("slow/"), Rate: 1})))
 		listed := call[rpc.AccessResult](c, root, "kv", rpc.VerbAccess, &rpc.AccessArgs{})
-		isUserQuota := func(r rpc.AccessRecord) bool { return access.Kind(r.Kind) == access.KindUserQuota }
+		isUserQuota := func(r rpc.AccessRecord) bool { return access.Kind(r.Kind) == kvop.AccessUserQuota }
 		require.True(t, slices.ContainsFunc(listed.Records, isUserQuota))
 
 		call[rpc.Empty](c, root, "kv", rpc.VerbGrant, grant(2))

@@ -63,7 +63,7 @@ type Server struct {
 	// limits are the connection limits, and adminTimeouts the admin port's timeouts. They never change.
 	limits        connLimits
 	adminTimeouts adminTimeouts
-	// mu synchronizes ServeAdmin with the shutdown.
+	// mu synchronizes serveAdmin with the shutdown.
 	mu           sync.Mutex
 	ended        bool
 	adminServers []*http.Server
@@ -73,7 +73,7 @@ type Server struct {
 
 // New returns a server that is not listening yet; see Serve.
 func New(opts Options) (*Server, error) {
-	if err := opts.Validate(); err != nil {
+	if err := opts.validate(); err != nil {
 		return nil, err
 	}
 	token, err := readMetricsToken()
@@ -157,7 +157,7 @@ func (s *Server) Serve(l net.Listener) error {
 
 // Shutdown stops accepting requests, tells clients to use another node, and waits for the requests
 // in progress. If ctx is done first, Shutdown closes all client connections and returns ctx's
-// error. ServeAdmin keeps serving until Close. Close the node after Shutdown returns.
+// error. The admin port keeps serving until Close. Close the node after Shutdown returns.
 func (s *Server) Shutdown(ctx context.Context) error {
 	if s.ownsMonitor {
 		s.monitor.Close()
@@ -199,7 +199,10 @@ func (s *Server) end() {
 }
 
 // internals are the parts of a server that package kv/etcd uses.
-type internals struct{ Service *service.Service }
+type internals struct {
+	Service *service.Service
+	server  *Server
+}
 
 // Internal is for LedgerKV's own packages. Its result may change in any release.
-func (s *Server) Internal() internals { return internals{Service: s.svc} }
+func (s *Server) Internal() internals { return internals{Service: s.svc, server: s} }

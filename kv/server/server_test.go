@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/internal/api/limits/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/kv"
@@ -185,7 +186,7 @@ func TestEveryReplicaReads(t *testing.T) {
 			require.True(t, txn.Results[0].Found, level)
 			require.GreaterOrEqual(t, txn.Applied, applied, level)
 			get.AnyReplica = false
-			if level.OfReplica() {
+			if kvop.AllowsStale(level) {
 				call[rpc.TxnResult](c, follows, "kv", rpc.VerbTxn, &get)
 			} else {
 				require.Equal(t, rpc.CodeNotLeader, refused(c, follows, "kv", rpc.VerbTxn, &get).Code, level)

@@ -19,10 +19,10 @@ import (
 
 // The values of [model.GroupStatus.Role] for a replica that is not running.
 const (
-	// RoleStopped means that the replica has stopped or could not be opened.
-	RoleStopped = "stopped"
-	// RoleOpening means that the replica is being opened.
-	RoleOpening = "opening"
+	// roleStopped means that the replica has stopped or could not be opened.
+	roleStopped = "stopped"
+	// roleOpening means that the replica is being opened.
+	roleOpening = "opening"
 )
 
 // Report returns the status of the node and its groups. It waits at most a second for the replicas
@@ -58,7 +58,7 @@ func (s *Server) Report(ctx context.Context) model.NodeStatus {
 		st := s.groupStatus(&r)
 		st.Engine = g.Engine
 		st.Unready, st.Warning = reasons[r.Group.Name], warnings[r.Group.Name]
-		if st.Role == RoleOpening {
+		if st.Role == roleOpening {
 			st.Problem = st.Unready
 		}
 		if r.StatusErr != nil && st.Unready == "" && out.Unready == "" { // No check has noticed it yet.
@@ -86,9 +86,9 @@ func (s *Server) statusFor(ctx context.Context, who rpc.Credentials) *rpc.NodeSt
 func (s *Server) groupStatus(r *monitor.Status) model.GroupStatus {
 	out := model.GroupStatus{ID: uint64(r.Group.ID), Name: r.Group.Name}
 	if r.Group.Group == nil {
-		out.Role = RoleOpening
+		out.Role = roleOpening
 		if r.Err != nil {
-			out.Role, out.Problem = RoleStopped, r.Err.Error()
+			out.Role, out.Problem = roleStopped, r.Err.Error()
 		}
 		out.Members = s.membersOf(raft.Configuration{})
 		return out
@@ -100,7 +100,7 @@ func (s *Server) groupStatus(r *monitor.Status) model.GroupStatus {
 	out.First, out.Last, out.Position, out.Checksum = uint64(st.First), uint64(st.Last), uint64(st.Position), st.Checksum
 	out.DiskFull, out.Format = st.DiskFull, st.Format
 	if st.Role.Err != nil {
-		out.Role, out.Problem = RoleStopped, st.Role.Err.Error()
+		out.Role, out.Problem = roleStopped, st.Role.Err.Error()
 	} else if err := errors.Join(st.StateLost, r.StatusErr); err != nil {
 		out.Problem = err.Error()
 	}
@@ -118,9 +118,9 @@ func (s *Server) groupStatus(r *monitor.Status) model.GroupStatus {
 
 // Reports returns the last status that each node of the cluster has reported, by node ID. It may wait briefly for
 // the first answers. The status of a node that has not answered is empty.
-func (s *Server) Reports(ctx context.Context) map[string]model.NodeStatus {
+func (i internals) Reports(ctx context.Context) map[string]model.NodeStatus {
 	reports := map[string]model.NodeStatus{}
-	for _, n := range s.overview.Look(ctx).Nodes {
+	for _, n := range i.server.overview.Look(ctx).Nodes {
 		reports[n.ID] = n.Status
 	}
 	return reports

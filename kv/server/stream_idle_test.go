@@ -11,13 +11,14 @@ import (
 	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
+	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
 // beginIdleRead starts a read of the stream s, and returns once that waits without polling.
 func beginIdleRead(ctx context.Context, remote *client.Client) <-chan error {
 	ended := make(chan error, 1)
 	go func() {
-		_, err := remote.ReadStream(ctx, "s", client.StreamReadOptions{Wait: time.Hour})
+		_, err := remote.ReadStream(ctx, "s", model.StreamReadOptions{Wait: time.Hour})
 		ended <- err
 	}()
 	time.Sleep(5 * time.Second)
@@ -65,7 +66,7 @@ func TestAnIdleReaderDoesNotWaitForANodeToCatchUp(t *testing.T) {
 		c := kvtest.New(t, 3)
 		c.SetLeader(1)
 		remote := c.ClientWith(client.Options{ReadFrom: client.Any})
-		_, err := remote.Streams(t.Context(), client.StreamListOptions{})
+		_, err := remote.Streams(t.Context(), model.StreamListOptions{})
 		require.NoError(t, err)
 		c.Isolate(0)
 		_, err = c.Store(1).Put(t.Context(), b("k"), nil)

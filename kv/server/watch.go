@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/internal/api/limits/budget"
 	"github.com/ledgerkv/ledgerkv/internal/api/limits/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/api/rights"
@@ -28,7 +29,7 @@ func (h handler) watch(
 	opts := kv.WatchOptions{
 		From: args.From, To: args.To, Revision: kv.Revision(args.Revision), Previous: args.Previous, Progress: true,
 	}
-	if err := opts.Validate(); err != nil {
+	if err := kvop.ValidateWatch(opts); err != nil {
 		return err
 	}
 	g, err := h.stateOf(allowed)

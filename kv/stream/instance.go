@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/keylog"
+	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/internal/api/streams/openbatch"
 	"github.com/ledgerkv/ledgerkv/internal/base/clock"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
@@ -151,7 +152,7 @@ func (in *instance) setRecord(r record, revision model.Revision) {
 // store writes the record, on the condition that the instance is still the active one, and that what
 // it has read still exists.
 func (in *instance) store(tx *txn.Tx, r record) {
-	tx.Require(coord.Fence(tx.Context()), model.StreamSeen(in.id.stream, in.seen))
+	tx.Require(coord.Fence(tx.Context()), kvop.StreamSeen(in.id.stream, in.seen))
 	in.id.put(tx, r)
 }
 
@@ -176,7 +177,7 @@ func (in *instance) update(ctx context.Context, db model.DB, change func(*txn.Tx
 		return nil
 	})
 	if fault.Is(err, txn.ErrConditionFailed) {
-		if r, err := db.Txn(ctx, model.If(model.StreamSeen(in.id.stream, in.seen))); err == nil && !r.Succeeded {
+		if r, err := db.Txn(ctx, model.If(kvop.StreamSeen(in.id.stream, in.seen))); err == nil && !r.Succeeded {
 			return errMoved
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync/atomic"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/txn"
@@ -114,7 +115,7 @@ func (t *core) beginComparison(from source, x *index, r indexRecord) (*comparer,
 			return nil, err
 		}
 	}
-	c := &comparer{comparison: known, table: t, index: x, record: r, records: !from.level().OfReplica()}
+	c := &comparer{comparison: known, table: t, index: x, record: r, records: !kvop.AllowsStale(from.level())}
 	_, c.db = from.store()
 	if mayBeStale(from) {
 		revision, err := from.at()

@@ -9,6 +9,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/txn"
@@ -154,7 +155,9 @@ func (t *core) owedBy(from source, row model.Item) (owed, unfinished []migration
 }
 
 // maySettle reports whether a reader may write late rows and start over.
-func maySettle(from source) bool { return !from.level().OfReplica() && from.restarts() < maxRestarts }
+func maySettle(from source) bool {
+	return !kvop.AllowsStale(from.level()) && from.restarts() < maxRestarts
+}
 
 // getMigrated is getRow for a row that the caller is to see.
 func (t *core) getMigrated(from source, storeKey []byte) (model.Item, bool, error) {

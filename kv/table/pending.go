@@ -6,6 +6,7 @@ import (
 	"context"
 	"iter"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/internal/table/tablecatalog"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/txn"
@@ -110,7 +111,7 @@ func (t *core) refresh(from source, x *index, r indexRecord) (restarted bool, er
 		}
 		r.Rebuild = bytes.Equal(reset.Value, emptyProgress)
 	}
-	weak := from.level().OfReplica()
+	weak := kvop.AllowsStale(from.level())
 	if r.Rebuild && weak {
 		return false, t.indexError(x.name, ErrNotBuilt, "a restore has invalidated it; call Prepare")
 	}

@@ -3,6 +3,7 @@ package table
 import (
 	"errors"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -22,7 +23,7 @@ type checkedSchema struct {
 }
 
 // mayBeStale reports whether a source may lack writes that completed before its read began.
-func mayBeStale(from source) bool { return from.level().OfReplica() && from.restarts() == 0 }
+func mayBeStale(from source) bool { return kvop.AllowsStale(from.level()) && from.restarts() == 0 }
 
 // bypass returns a source for reads that may be denied, which would fail a transaction. It has the revision of a
 // stale source, which must have been read, and otherwise the latest.

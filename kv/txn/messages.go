@@ -6,6 +6,7 @@ import (
 	"iter"
 	"slices"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/internal/api/limits/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/api/streams/openbatch"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -56,7 +57,7 @@ func (tx *Tx) scanStream(stream string, offset uint64, yield func(model.Message)
 		}
 		if first {
 			tx.trackStream(model.StreamGeneration(stream).Equals(page.Info.Generation))
-			tx.trackStream(model.StreamSeen(stream, tx.revision))
+			tx.trackStream(kvop.StreamSeen(stream, tx.revision))
 		}
 		end := page.Info.Next
 		for _, m := range page.Messages {

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/keylog"
+	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -23,7 +24,7 @@ type rechecks struct {
 // have derived from its reads. Such a condition is no fence, and on a busy key it would always lapse.
 // A new create revision can be the token of a lock that was acquired again.
 func (r rechecks) followsReads(c model.Compare) bool {
-	return c.Target != model.TargetCreate && slices.ContainsFunc(r.lapsed, func(old model.Compare) bool {
+	return c.Target != kvop.TargetCreate && slices.ContainsFunc(r.lapsed, func(old model.Compare) bool {
 		return old.Target == c.Target && old.Operator == c.Operator && bytes.Equal(old.Key, c.Key) &&
 			bytes.Equal(old.To, c.To) && (old.Number != c.Number || !bytes.Equal(old.Value, c.Value))
 	})
@@ -101,7 +102,7 @@ func (tx *Tx) checkRequiredInRead() error {
 // the store has no history.
 func (tx *Tx) held(c model.Compare, holdsNow bool) (bool, error) {
 	switch {
-	case c.Target == model.TargetNextOffset:
+	case c.Target == kvop.TargetNextOffset:
 		held, err := tx.offsetHeld(c)
 		if errors.Is(err, model.ErrUnsupported) || errors.Is(err, model.ErrNoStream) {
 			return holdsNow, nil
@@ -118,21 +119,21 @@ func (tx *Tx) held(c model.Compare, holdsNow bool) (bool, error) {
 	if err != nil || item.ModRevision > tx.revision {
 		item, err = tx.load(c.Key, tx.buffer.find(c.Key))
 	}
-	return c.Holds(item, item.ModRevision != 0), err
+	return kvop.Holds(c, item, item.ModRevision != 0), err
 }
 
 func (tx *Tx) intervalHeld(c model.Compare) (bool, error) {
-	if c.Target == model.TargetCount {
+	if c.Target == kvop.TargetCount {
 		result, err := tx.read(model.RangeOptions{From: c.Key, To: c.To, CountOnly: true})
 		return holdsForNumber(c, uint64(result.Count)), err
 	}
 	opts := model.RangeOptions{From: c.Key, To: c.To,
-		Limit: maxPage, MaxBytes: pageBytes, KeysOnly: c.Target != model.TargetValue}
-	held := c.Holds(model.Item{}, false)
+		Limit: maxPage, MaxBytes: pageBytes, KeysOnly: c.Target != kvop.TargetValue}
+	held := kvop.Holds(c, model.Item{}, false)
 	for {
 		page, err := tx.read(opts)
 		for _, item := range page.Items {
-			held = c.Holds(item, true)
+			held = kvop.Holds(c, item, true)
 			if !held {
 				return false, err
 			}
@@ -163,6 +164,6 @@ func (tx *Tx) offsetHeld(c model.Compare) (bool, error) {
 
 // holdsForNumber applies the operator and the operand of c to n.
 func holdsForNumber(c model.Compare, n uint64) bool {
-	c.Target = model.TargetVersion
-	return c.Holds(model.Item{Version: n}, true)
+	c.Target = kvop.TargetVersion
+	return kvop.Holds(c, model.Item{Version: n}, true)
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/internal/api/limits/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/api/streams/openbatch"
 	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
@@ -179,8 +180,8 @@ func (s *steps) writtenEarlier(c model.Compare) bool {
 // guardsOutsideRead reports whether c protects the step's write of something that it may have read
 // without the Tx, such as a stream. If the next step read it the same way, it would miss the write.
 func (s *steps) guardsOutsideRead(c model.Compare) bool {
-	createsOnly := (c.Target == model.TargetVersion || c.Target == model.TargetCreate) &&
-		c.Operator == model.Equal && c.Number == 0
+	createsOnly := (c.Target == kvop.TargetVersion || c.Target == kvop.TargetCreate) &&
+		c.Operator == kvop.Equal && c.Number == 0
 	return !createsOnly && s.written(c, s.number, s.tx.appends, s.tx.buffer.cleared)
 }
 

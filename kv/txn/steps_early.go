@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/internal/api/session/once"
 	"github.com/ledgerkv/ledgerkv/internal/api/streams/openbatch"
 	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
@@ -155,7 +156,7 @@ func (s *steps) rebaseStreams() bool {
 		appended := countAppends(s.finished.appends, stream)
 		switch {
 		case appended == 0:
-		case c.Target == model.TargetNextOffset:
+		case c.Target == kvop.TargetNextOffset:
 			// The step has seen those appends at the offsets from c.Number on, so they must be there.
 			c.Number += appended
 			last := model.StreamReadOptions{Offset: c.Number - 1, Limit: 1, Level: model.AtLeastRevision(s.early.revision)}
@@ -164,7 +165,7 @@ func (s *steps) rebaseStreams() bool {
 				return false
 			}
 			reads = append(reads, model.StreamGeneration(stream).Equals(page.Info.Generation))
-		case c.Target == model.TargetGeneration && c.Number == 0: // The early commit has created the stream.
+		case c.Target == kvop.TargetGeneration && c.Number == 0: // The early commit has created the stream.
 			continue
 		}
 		reads = append(reads, c)
@@ -277,7 +278,7 @@ func (s *steps) reads() (reads []model.Compare) {
 		reads = read.appendUnchanged(reads, tx.revision)
 	}
 	for _, c := range tx.streamReads[s.before.streamReads:] {
-		if c.Target == model.TargetNextOffset {
+		if c.Target == kvop.TargetNextOffset {
 			reads = append(reads, c)
 		}
 	}

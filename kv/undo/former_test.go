@@ -9,6 +9,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
+	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/undo"
 )
 
@@ -33,7 +34,7 @@ func TestATimeSelectsTheStoreThatHadTheName(t *testing.T) {
 		"recovered": func(f *fixture) {
 			f.Crash(2)
 			time.Sleep(10 * time.Second)
-			_, err := f.Client().RecoverGroup(f.ctx, client.GroupRecovery{Name: "acme", AcceptLoss: true})
+			_, err := f.Client().RecoverGroup(f.ctx, model.GroupRecovery{Name: "acme", AcceptLoss: true})
 			require.NoError(f.t, err)
 		},
 	} {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -24,7 +25,7 @@ func (w *writer) putLarge(ctx context.Context, c *edit) (done bool, _ error) {
 	if err != nil && !errors.Is(err, model.ErrNotFound) {
 		return false, err
 	}
-	if !guards[0].Holds(item, err == nil) {
+	if !kvop.Holds(guards[0], item, err == nil) {
 		return false, nil
 	}
 	return w.commit(ctx, append(guards[1:],

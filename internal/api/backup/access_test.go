@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/internal/base/text"
 	"github.com/ledgerkv/ledgerkv/kv/access"
 )
@@ -21,7 +22,7 @@ func FuzzAccess(f *testing.F) {
 		if err != nil {
 			return nil, err
 		}
-		return access.Load(1, changes)
+		return kvop.LoadAccess(1, changes)
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
 		state, err := load(b)
@@ -41,7 +42,7 @@ func FuzzAccess(f *testing.F) {
 }
 
 func TestBackupsKeepPasswordsAndQuotasOfUsers(t *testing.T) {
-	state, err := access.Load(1, []access.Change{
+	state, err := kvop.LoadAccess(1, []access.Change{
 		access.SetUser(access.User{Name: "root", Roles: []string{access.AdminRole}}),
 		access.SetToken(access.Password("root", access.HashToken("salted"), [16]byte{7})),
 		access.SetToken(access.Password("root", access.HashToken("unsalted"), [16]byte{})),

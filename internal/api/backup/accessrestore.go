@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/internal/api/limits/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/api/session/once"
 	"github.com/ledgerkv/ledgerkv/kv/access"
@@ -52,7 +53,7 @@ func (r *restore) checkAccess(ctx context.Context, changes []access.Change) ([]a
 	}
 	for _, c := range state.Records() {
 		if !r.opts.Overwrite && !isAuthSwitch(c) && !bytes.Equal(records[c.Kind.String()+c.Name], c.Record) {
-			if c.Kind == access.KindToken {
+			if c.Kind == kvop.AccessToken {
 				token, _ := state.Token(access.TokenHash([]byte(c.Name)))
 				c.Name = token.ID()
 			}
@@ -70,7 +71,7 @@ func addedCredentials(before, after *access.State) (names []string) {
 		}
 	}
 	for _, t := range after.Tokens() {
-		if _, found := before.Token(t.Hash); !found && !t.Expired(time.Now()) {
+		if _, found := before.Token(t.Hash); !found && !kvop.Expired(t, time.Now()) {
 			names = append(names, "token "+t.ID())
 		}
 	}
@@ -83,7 +84,7 @@ func unreplacedTokens(before, after *access.State, changes []access.Change) (nam
 	restored := map[access.TokenHash]bool{}
 	affected := map[string]bool{}
 	for _, c := range changes {
-		if c.Kind != access.KindToken {
+		if c.Kind != kvop.AccessToken {
 			continue
 		}
 		t, found := after.Token(access.TokenHash([]byte(c.Name)))
@@ -106,7 +107,7 @@ func replacedPasswords(merged *access.State, changes []access.Change) (removals 
 	restored := map[access.TokenHash]bool{}
 	hasPassword := map[string]bool{}
 	for _, c := range changes {
-		if c.Kind != access.KindToken {
+		if c.Kind != kvop.AccessToken {
 			continue
 		}
 		if t, _ := merged.Token(access.TokenHash([]byte(c.Name))); t.IsPassword() {
@@ -127,7 +128,7 @@ func replacedPasswords(merged *access.State, changes []access.Change) (removals 
 func (r *restore) withAccess(ctx context.Context, changes []access.Change, putKeys func() error) error {
 	var early, late []access.Change
 	for _, c := range changes {
-		if r.enablesAuth && c.Kind != access.KindQuota && c.Kind != access.KindUserQuota {
+		if r.enablesAuth && c.Kind != kvop.AccessQuota && c.Kind != kvop.AccessUserQuota {
 			early = append(early, c)
 		} else {
 			late = append(late, c)
@@ -157,7 +158,7 @@ func (r *restore) newLogin() *Login {
 		return nil
 	}
 	for _, t := range r.access.Tokens() {
-		if !t.Expired(time.Now()) && r.access.User(t.User).Has(access.Admin, "") {
+		if !kvop.Expired(t, time.Now()) && r.access.User(t.User).Has(access.Admin, "") {
 			return NewLogin(t.User)
 		}
 	}
@@ -165,15 +166,15 @@ func (r *restore) newLogin() *Login {
 }
 
 func (r *restore) isLogin(c access.Change) bool {
-	return c.Kind == access.KindToken && c.Name == r.loginName
+	return c.Kind == kvop.AccessToken && c.Name == r.loginName
 }
 
-func isAuthSwitch(c access.Change) bool { return c.Kind == access.KindAuthDisabled }
+func isAuthSwitch(c access.Change) bool { return c.Kind == kvop.AccessAuthDisabled }
 
 // keepProtected adjusts the records of a backup, so that authentication is enabled afterwards if it is
 // in the backup or in the store.
 func keepProtected(state *access.State, changes []access.Change) []access.Change {
-	isUser := func(c access.Change) bool { return c.Kind == access.KindUser }
+	isUser := func(c access.Change) bool { return c.Kind == kvop.AccessUser }
 	switch {
 	case state.AuthEnabled():
 		return slices.DeleteFunc(changes, isAuthSwitch)
@@ -221,11 +222,11 @@ func (r *restore) rank(c access.Change) int {
 	}
 	user := c.Name
 	switch c.Kind {
-	case access.KindRole, access.KindQuota:
+	case kvop.AccessRole, kvop.AccessQuota:
 		return 0
-	case access.KindAuthDisabled:
+	case kvop.AccessAuthDisabled:
 		return 1 // with the first user
-	case access.KindToken:
+	case kvop.AccessToken:
 		token, _ := r.access.Token(access.TokenHash([]byte(c.Name)))
 		user = token.User
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/internal/base/text"
 	"github.com/ledgerkv/ledgerkv/kv/access"
 )
@@ -29,7 +30,7 @@ func TestARestoreNeverDisablesAuthentication(t *testing.T) {
 	}
 	for from := range records {
 		for to := range records {
-			source, err := access.Load(1, records[from])
+			source, err := kvop.LoadAccess(1, records[from])
 			require.NoError(t, err)
 			var changes []access.Change
 			if from != "empty" {
@@ -41,7 +42,7 @@ func TestARestoreNeverDisablesAuthentication(t *testing.T) {
 				changes, err = readAccess(text.NewJSON(text.NewReader(in), maxText))
 				require.NoError(t, err)
 			}
-			target, err := access.Load(1, records[to])
+			target, err := kvop.LoadAccess(1, records[to])
 			require.NoError(t, err)
 			store := &memoryAccess{target}
 			r := &restore{opts: Options{Access: store}}

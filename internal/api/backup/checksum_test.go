@@ -13,6 +13,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/internal/api/limits/kvlimit"
 	"github.com/ledgerkv/ledgerkv/kv/access"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -27,7 +28,7 @@ func (f fixedItems) Range(context.Context, model.RangeOptions) (model.RangeResul
 
 // sample returns a backup with every kind of member. Lease 8 has ended, and lease 9 has no keys.
 func sample(t *testing.T) string {
-	state, err := access.Load(1, []access.Change{access.SetQuota(access.Quota{Prefix: []byte("a"), MaxKeys: 3})})
+	state, err := kvop.LoadAccess(1, []access.Change{access.SetQuota(access.Quota{Prefix: []byte("a"), MaxKeys: 3})})
 	require.NoError(t, err)
 	items := fixedItems{
 		{Key: []byte("balance"), Value: []byte("700000 <ü>"), CreateRevision: 1, ModRevision: 2, Version: 2},

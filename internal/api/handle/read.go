@@ -7,6 +7,7 @@ import (
 	"iter"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/internal/api/scan/paging"
 	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -180,7 +181,7 @@ func (h *Handle) WaitStreams(ctx context.Context, opts model.StreamWaitOptions) 
 // Watch implements model.DB.
 func (h *Handle) Watch(ctx context.Context, opts model.WatchOptions) iter.Seq2[model.WatchBatch, error] {
 	opts.Prefix, opts.From, opts.To = bytes.Clone(opts.Prefix), bytes.Clone(opts.From), bytes.Clone(opts.To)
-	err := opts.Validate()
+	err := kvop.ValidateWatch(opts)
 	if err == nil && opts.Revision == 0 && !opts.Initial { // Another path must know where to resume.
 		var newest model.RangeResult
 		newest, err = h.Range(ctx, paging.NoKeys(model.Linearizable))

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/kv/access"
 )
@@ -18,7 +19,7 @@ func Identify(state *access.State, who rpc.Credentials, now time.Time) (*access.
 		switch {
 		case !known:
 			return nil, "the token is not known here, or was revoked"
-		case token.Expired(now):
+		case kvop.Expired(token, now):
 			return nil, fmt.Sprintf("the token %s of the user %s has expired on %s",
 				token.ID(), token.User, token.Expires.UTC().Format(time.DateTime))
 		}

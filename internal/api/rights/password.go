@@ -10,6 +10,7 @@ import (
 	"encoding/hex"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/kv/access"
 )
@@ -87,7 +88,7 @@ func identifyLogin(state *access.State, login *rpc.Login, now time.Time) (*acces
 	if user := state.User(login.User); user != nil {
 		for i := range user.Tokens {
 			t := &user.Tokens[i]
-			if t.Expired(now) { // A password of an older version may not be marked as one yet.
+			if kvop.Expired(*t, now) { // A password of an older version may not be marked as one yet.
 				continue
 			}
 			if hash := PasswordKey(mask(login.Proof, t.Hash, login.Expires)).Hash(); subtle.ConstantTimeCompare(hash[:], t.Hash[:]) == 1 {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/kv/access"
 )
@@ -13,7 +14,7 @@ import (
 func TestLoginTokens(t *testing.T) {
 	key, now := PasswordKey{1, 2, 3}, time.Unix(2e9, 0)
 	password := access.Password("ann", key.Hash(), [16]byte{1})
-	state, err := access.Load(1, []access.Change{access.SetUser(access.User{Name: "root", Roles: []string{access.AdminRole}}),
+	state, err := kvop.LoadAccess(1, []access.Change{access.SetUser(access.User{Name: "root", Roles: []string{access.AdminRole}}),
 		access.SetUser(access.User{Name: "ann"}), access.SetToken(password),
 		access.SetToken(access.Password("root", PasswordKey{4}.Hash(), [16]byte{2}))})
 	require.NoError(t, err)

@@ -1,6 +1,8 @@
 package rpc
 
-import "github.com/ledgerkv/ledgerkv/kv/model"
+import (
+	"github.com/ledgerkv/ledgerkv/kv/model"
+)
 
 func (h *hello) fields(c *codec) {
 	number(c, &h.MinProtocol)

@@ -2,7 +2,8 @@ package conformance_test
 
 import (
 	"context"
-	"strings"
+	"net/http"
+	"net/http/httptest"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -21,18 +22,28 @@ func clientOf(c *behind.Cluster) *client.Client {
 	return c.ClientWith(client.Options{ReadFrom: client.Any})
 }
 
+// unready returns what /readyz says against a node, or "" if it is ready.
+func unready(s *server.Server) string {
+	answer := httptest.NewRecorder()
+	s.Admin().ServeHTTP(answer, httptest.NewRequest(http.MethodGet, "/readyz", nil))
+	if answer.Code == http.StatusOK {
+		return ""
+	}
+	return answer.Body.String()
+}
+
 func TestANodeThatIsBehindIsNotReady(t *testing.T) {
 	behind.Each(t, func(t *testing.T, c *behind.Cluster, f behind.Fault) {
 		s := server.Of(c.Host(0))
 		time.Sleep(time.Second)
-		require.Empty(t, s.Unready())
+		require.Empty(t, unready(s))
 		f.Begin(c)
 		c.Write("missed")
 		time.Sleep(4 * time.Second)
-		require.Contains(t, strings.Join(s.Unready(), "\n"), "group kv ")
+		require.Contains(t, unready(s), "group kv ")
 		if c.Repair(); !f.Permanent {
 			time.Sleep(10 * time.Second)
-			require.Empty(t, s.Unready())
+			require.Empty(t, unready(s))
 		}
 	})
 }
@@ -126,7 +137,7 @@ func TestStreamsStayDuringAHiccup(t *testing.T) {
 			conn := dialFirst(t, c)
 			ended := streamsAt(t, conn)
 			time.Sleep(10 * time.Second)
-			require.Empty(t, s.Unready())
+			require.Empty(t, unready(s))
 			time.AfterFunc(2*time.Second, c.Repair)
 			f.Begin(c)
 			c.Write("late")

@@ -8,6 +8,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
+	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
 func TestHashAtTellsALeaseWithoutKeys(t *testing.T) {
@@ -17,7 +18,7 @@ func TestHashAtTellsALeaseWithoutKeys(t *testing.T) {
 	require.NoError(t, err)
 	nodes, err := c.Status(ctx)
 	require.NoError(t, err)
-	before, err := c.HashAt(ctx, nodes[0].Endpoint, client.Latest)
+	before, err := c.HashAt(ctx, nodes[0].Endpoint, model.Latest)
 	require.NoError(t, err)
 	only, err := c.MetadataHashAt(ctx, nodes[0].Endpoint)
 	require.NoError(t, err)

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/backup/revisions"
+	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/internal/store/watch"
@@ -59,7 +60,7 @@ func (r *raiseRun) draw(m *kvmachine.Machine) (body []byte) {
 	case kind < 20 && len(r.skipped) > 0: // at or next to the bounds of a recent gap
 		gap := r.skipped[max(0, len(r.skipped)-1-r.random.IntN(3))]
 		seen := gap[r.random.IntN(2)] + model.Revision(r.random.IntN(3)) - 1
-		body = kvmachine.AppendTxn(nil, model.If(model.StreamSeen("s", seen)).Then(model.Put([]byte("seen"), nil)))
+		body = kvmachine.AppendTxn(nil, model.If(kvop.StreamSeen("s", seen)).Then(model.Put([]byte("seen"), nil)))
 		r.seen[string(body)] = seen
 	default: // large, so that logs are trimmed
 		key := []byte{byte('a' + r.random.IntN(6))}

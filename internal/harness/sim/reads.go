@@ -7,6 +7,7 @@ import (
 	"sort"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc/retry"
 	"github.com/ledgerkv/ledgerkv/internal/harness/sim/check"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
@@ -36,20 +37,20 @@ func (c *client) level() model.ReadLevel {
 
 // read returns the history's description of a read at a level, and the rules for routing it.
 func (c *client) read(level model.ReadLevel) (check.Read, retry.Request) {
-	rules := retry.Request{PreferNearest: c.nearby, AnyReplica: c.nearby || level.OfReplica()}
+	rules := retry.Request{PreferNearest: c.nearby, AnyReplica: c.nearby || kvop.AllowsStale(level)}
 	switch level.Kind {
-	case model.LevelLocal:
+	case kvop.LevelLocal:
 		return check.Read{Level: check.Local}, rules
-	case model.LevelAtLeastIndex:
+	case kvop.LevelAtLeastIndex:
 		return check.Read{Level: check.AtLeast, Index: model.Index(level.Bound)}, rules
-	case model.LevelAtLeastRevision:
+	case kvop.LevelAtLeastRevision:
 		return check.Read{Level: check.AtLeast, Revision: model.Revision(level.Bound)}, rules
-	case model.LevelMaxStaleness:
+	case kvop.LevelMaxStaleness:
 		slowest := 0
 		for _, skew := range c.world.Plan.Skew {
 			slowest = min(slowest, skew)
 		}
-		return check.Read{Level: check.MaxStaleness, Staleness: int64(trueTime(level.Staleness(), slowest))}, rules
+		return check.Read{Level: check.MaxStaleness, Staleness: int64(trueTime(kvop.Staleness(level), slowest))}, rules
 	}
 	return check.Read{}, rules
 }
@@ -224,7 +225,7 @@ func (o *operation) waitForReadLevel(l *host, w *wait) {
 	if w.err = g.Serving(); w.err != nil {
 		return
 	}
-	if !o.level.OfReplica() && !o.rules.PreferNearest && !o.anywhere {
+	if !kvop.AllowsStale(o.level) && !o.rules.PreferNearest && !o.anywhere {
 		if w.err = l.leading(g); w.err != nil {
 			return
 		}
@@ -236,12 +237,12 @@ func (o *operation) waitForReadLevel(l *host, w *wait) {
 			reach.add(followerAsked)
 		}
 		return
-	case o.level.Kind == model.LevelLease:
+	case o.level.Kind == kvop.LevelLease:
 		reach.add(readByLease)
 		l.world.laws.checkReadFresh(l, kvAt, w.arrived, d.Index)
-	case o.level.Kind == model.LevelMaxStaleness:
+	case o.level.Kind == kvop.LevelMaxStaleness:
 		reach.add(readByEarlierRound)
-		l.world.laws.checkReadFresh(l, kvAt, w.arrived-trueTime(o.level.Staleness(), l.clock.skew), d.Index)
+		l.world.laws.checkReadFresh(l, kvAt, w.arrived-trueTime(kvop.Staleness(o.level), l.clock.skew), d.Index)
 	}
 	w.index, w.again = d.Index, d.Again
 	if d.Index > g.Applied() {

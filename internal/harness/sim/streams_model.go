@@ -7,6 +7,7 @@ import (
 	"sort"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/internal/harness/sim/check"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -219,7 +220,7 @@ type takenOp struct {
 // choose finds the operations to execute. All comparisons see the state before the transaction.
 func (s *streamModel) choose(txn *model.Txn, taken *[]takenOp) *model.TxnResult {
 	holds := !slices.ContainsFunc(txn.Compares, func(c model.Compare) bool { return !s.holds(c) })
-	ops := txn.Branch(holds)
+	ops := kvop.Branch(txn, holds)
 	result := &model.TxnResult{Succeeded: holds, Results: make([]model.OpResult, len(ops))}
 	for i := range ops {
 		r := &result.Results[i]
@@ -236,15 +237,15 @@ func (s *streamModel) choose(txn *model.Txn, taken *[]takenOp) *model.TxnResult 
 func (s *streamModel) holds(c model.Compare) bool {
 	var n uint64
 	switch c.Target {
-	case model.TargetNextOffset:
+	case kvop.TargetNextOffset:
 		n = s.stream(string(c.Key)).now.Next
-	case model.TargetGeneration:
+	case kvop.TargetGeneration:
 		n = s.stream(string(c.Key)).now.Generation
 	default:
 		n = bit(s.keys[string(c.Key)])
 	}
-	return (c.Operator == model.Equal && n == c.Number) || (c.Operator == model.NotEqual && n != c.Number) ||
-		(c.Operator == model.Less && n < c.Number) || (c.Operator == model.Greater && n > c.Number)
+	return (c.Operator == kvop.Equal && n == c.Number) || (c.Operator == kvop.NotEqual && n != c.Number) ||
+		(c.Operator == kvop.Less && n < c.Number) || (c.Operator == kvop.Greater && n > c.Number)
 }
 
 // execute changes the model, and records the transaction in the history, which then checks that

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"slices"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/internal/api/limits/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv/access"
@@ -27,15 +28,15 @@ func userChanges(old, latest *access.State) []access.Change {
 		}
 	}
 	var anchor []access.Change
-	if len(set[access.KindUser])+len(remove[access.KindUser]) > 0 || old.AuthEnabled() != latest.AuthEnabled() {
+	if len(set[kvop.AccessUser])+len(remove[kvop.AccessUser]) > 0 || old.AuthEnabled() != latest.AuthEnabled() {
 		var user access.User
 		user, anchor = anchorOf(latest)
-		set[access.KindUser] = append(set[access.KindUser], access.SetUser(user))
+		set[kvop.AccessUser] = append(set[kvop.AccessUser], access.SetUser(user))
 	}
 	return slices.Concat(
-		remove[access.KindToken], remove[access.KindUserQuota], anchor, remove[access.KindUser],
-		set[access.KindRole], set[access.KindUser], remove[access.KindRole],
-		set[access.KindToken], set[access.KindUserQuota],
+		remove[kvop.AccessToken], remove[kvop.AccessUserQuota], anchor, remove[kvop.AccessUser],
+		set[kvop.AccessRole], set[kvop.AccessUser], remove[kvop.AccessRole],
+		set[kvop.AccessToken], set[kvop.AccessUserQuota],
 	)
 }
 

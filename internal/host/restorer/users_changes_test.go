@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/kv/access"
 )
 
@@ -29,7 +30,7 @@ func randomAccess(r *rand.Rand) *access.State {
 			}
 			changes = append(changes, choices[r.IntN(len(choices))])
 		}
-		if state, err := access.Load(1, changes); err == nil {
+		if state, err := kvop.LoadAccess(1, changes); err == nil {
 			return state
 		}
 	}
@@ -38,7 +39,7 @@ func randomAccess(r *rand.Rand) *access.State {
 func TestTheLatestUsersReplaceAnyOthersWhereverAnEntryEnds(t *testing.T) {
 	t.Parallel()
 	withoutQuotas := func(s *access.State) []access.Change {
-		return slices.DeleteFunc(s.Records(), func(c access.Change) bool { return c.Kind == access.KindQuota })
+		return slices.DeleteFunc(s.Records(), func(c access.Change) bool { return c.Kind == kvop.AccessQuota })
 	}
 	for seed := range uint64(2000) {
 		r := rand.New(rand.NewPCG(seed, 0))

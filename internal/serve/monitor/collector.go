@@ -9,6 +9,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/ledgerkv/ledgerkv/internal/store/clusterinfo"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/raft"
@@ -181,7 +182,7 @@ func ofFollowers(name, help string, value func(*raft.PeerStatus) float64) family
 	return metric(name, "group peer", help, func(at *scrape) {
 		for _, s := range at.statuses {
 			for _, p := range s.Peers {
-				at.add(value(&p), s.Group.Name, string(s.Members.Configuration.Label(p.ID)))
+				at.add(value(&p), s.Group.Name, string(clusterinfo.Label(s.Members.Configuration, p.ID)))
 			}
 		}
 	})

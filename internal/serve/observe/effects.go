@@ -8,6 +8,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/internal/base/logging"
 	"github.com/ledgerkv/ledgerkv/kv/access"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -68,7 +69,7 @@ func (e *Effects) AddTxn(txn *model.Txn, result *model.TxnResult) {
 		}
 		return
 	}
-	ops := txn.Branch(result.Succeeded)
+	ops := kvop.Branch(txn, result.Succeeded)
 	for i := range min(len(ops), len(result.Results)) {
 		e.AddOp(&ops[i], &result.Results[i])
 	}
@@ -119,7 +120,7 @@ func (e *Effects) AddOp(op *model.Op, result *model.OpResult) {
 func DescribeAccess(state *access.State, changes []access.Change) string {
 	texts := make([]string, len(changes))
 	for i, c := range changes {
-		if c.Kind != access.KindToken || c.Record != nil || len(c.Name) != len(access.TokenHash{}) {
+		if c.Kind != kvop.AccessToken || c.Record != nil || len(c.Name) != len(access.TokenHash{}) {
 			texts[i] = c.String()
 		} else if token, found := state.Token(access.TokenHash([]byte(c.Name))); found {
 			texts[i] = fmt.Sprintf("remove token %q", token.ID())

@@ -3,6 +3,7 @@ package service
 import (
 	"fmt"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/internal/api/limits/budget"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
@@ -12,7 +13,7 @@ import (
 // lane returns the lane of the memory budget in which a request waits, or false if it needs no other node.
 func (r *Request) lane(g Group) (budget.Lane, bool) {
 	switch {
-	case r.Level != nil && r.Level.OfReplica():
+	case r.Level != nil && kvop.AllowsStale(*r.Level):
 		return budget.Lane{Group: g.Name, Wait: budget.ForReplica}, lacksLevel(g, *r.Level)
 	case r.Level == nil && !r.Op.has(viaLeader|atLeader|onCluster):
 		return budget.Lane{}, false
@@ -22,7 +23,7 @@ func (r *Request) lane(g Group) (budget.Lane, bool) {
 	return budget.Lane{Group: g.Name, Wait: budget.ForLeader}, true
 }
 
-// lacksLevel reports whether a read has to wait until this replica has applied more. REQUIRES: level.OfReplica.
+// lacksLevel reports whether a read has to wait until this replica has applied more. REQUIRES: it may be stale.
 func lacksLevel(g Group, level kv.ReadLevel) bool {
 	if level == kv.Local || g.Replica.Serving() != nil {
 		return false

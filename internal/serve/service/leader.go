@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/internal/api/limits/budget"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/base/clock"
@@ -104,17 +105,17 @@ func (s *Service) explainEmpty(refusal error) error {
 // WaitForReadLevel waits until this replica has applied what a read of a level has to see. Do calls it for
 // Request.Level; a call that learns only later that it needs a level calls it itself.
 func (s *Service) WaitForReadLevel(ctx context.Context, r *Request, g Group, level kv.ReadLevel) error {
-	if level.OfReplica() && kvmachine.IsNew(g.Replica) {
+	if kvop.AllowsStale(level) && kvmachine.IsNew(g.Replica) {
 		return kvmachine.ErrNew // The store would wait, but the client can ask another node.
 	}
 	// A client can name a revision that never comes. That must not keep memory from others.
-	if level.OfReplica() && lacksLevel(g, level) && !r.Hold.Stall() {
+	if kvop.AllowsStale(level) && lacksLevel(g, level) && !r.Hold.Stall() {
 		return tooManyStalled(g)
 	}
 	switch {
 	case r.Forward:
 		return s.waitForLevelUnlessBehind(ctx, g, level)
-	case r.AnyReplica || level.OfReplica():
+	case r.AnyReplica || kvop.AllowsStale(level):
 		return s.waitForLevel(ctx, g, level)
 	}
 	if err := s.AwaitLeader(ctx, g, false); err != nil {
@@ -132,7 +133,7 @@ func (s *Service) waitForLevelUnlessBehind(ctx context.Context, g Group, level k
 // waitForLevel waits for a read level, on a leader or a follower.
 func (s *Service) waitForLevel(ctx context.Context, g Group, level kv.ReadLevel) error {
 	for try := 1; ; try++ {
-		if !level.OfReplica() {
+		if !kvop.AllowsStale(level) {
 			if _, err := s.roleWithLeader(ctx, g); err != nil {
 				return err
 			}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/internal/api/limits/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/api/rights"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
@@ -56,7 +57,7 @@ func (s *Service) checkPassword(
 	state := kvmachine.AccessOf(g.Replica)
 	recordOf := func(key rights.PasswordKey) (access.Token, bool) {
 		record, found := state.Token(key.Hash())
-		return record, found && record.User == name && !record.Expired(time.Now())
+		return record, found && record.User == name && !kvop.Expired(record, time.Now())
 	}
 	a := attempt{address: address, password: password, salts: [][]byte{rights.SaltOf(access.Token{})},
 		correct: func(key rights.PasswordKey) bool { _, correct := recordOf(key); return correct }}

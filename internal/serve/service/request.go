@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/internal/api/limits/budget"
 	"github.com/ledgerkv/ledgerkv/internal/api/limits/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/api/rights"
@@ -155,7 +156,7 @@ func (t *StoreTxn) ReadOnly() bool { return (*model.Txn)(t).ReadOnly() }
 func (t *StoreTxn) AppendNeeds(needs []rights.Need) []rights.Need {
 	for i := range t.Compares {
 		if c := &t.Compares[i]; c.Interval {
-			from, to := c.Bounds()
+			from, to := kvop.CompareBounds(*c)
 			needs = append(needs, rights.OnRange(access.Read, from, to))
 		} else if c.Target.OnStreams() {
 			needs = append(needs, rights.OnStream(access.Read, string(c.Key)))

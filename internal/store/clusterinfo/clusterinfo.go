@@ -62,8 +62,8 @@ func Of(n *node.Node) model.ClusterInfo {
 	slices.SortFunc(all.Members, func(a, b node.Member) int { return cmp.Compare(a.ID, b.ID) })
 	for _, x := range c.Nodes {
 		info.Nodes = append(info.Nodes, model.NodeInfo{
-			ID: string(all.Label(x.ID)), Peer: PeerAddress(n, x.ID, x.Address), Voter: x.Voter,
-			ReplacedBy: string(all.Label(x.ReplacedBy)), Zone: x.Zone, Leaving: x.Leaving, Absent: x.Absent,
+			ID: string(Label(all, x.ID)), Peer: PeerAddress(n, x.ID, x.Address), Voter: x.Voter,
+			ReplacedBy: string(Label(all, x.ReplacedBy)), Zone: x.Zone, Leaving: x.Leaving, Absent: x.Absent,
 		})
 	}
 	return info
@@ -90,9 +90,9 @@ func Group(g node.ClusterGroup) model.GroupInfo {
 func labels(c node.Configuration) (voters, learners []string) {
 	for _, m := range c.Members {
 		if m.Voter {
-			voters = append(voters, string(c.Label(m.ID)))
+			voters = append(voters, string(Label(c, m.ID)))
 		} else {
-			learners = append(learners, string(c.Label(m.ID)))
+			learners = append(learners, string(Label(c, m.ID)))
 		}
 	}
 	return voters, learners

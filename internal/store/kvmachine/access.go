@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/internal/api/limits/kvlimit"
 	"github.com/ledgerkv/ledgerkv/kv/access"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -76,7 +77,7 @@ func accessChanged(seen, found uint64) error {
 
 // loadAccess builds the access state from the attributes of an engine.
 func (m *Machine) loadAccess(version uint64, records []access.Change, uses []statemachine.Attribute) error {
-	state, err := access.Load(version, records)
+	state, err := kvop.LoadAccess(version, records)
 	if err != nil {
 		return fmt.Errorf("kv: the access records of the engine are inconsistent: %w", err)
 	}

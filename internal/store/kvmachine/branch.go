@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/internal/api/limits/kvlimit"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/statemachine"
@@ -37,7 +38,7 @@ func chooseBranch(s state, t *model.Txn, yields bool) (b branch, err error) {
 	if !yields {
 		b.succeeded, err = holds(s, t.Compares, &visits)
 	}
-	b.ops = t.Branch(b.succeeded)
+	b.ops = kvop.Branch(t, b.succeeded)
 	if err != nil || !slices.ContainsFunc(b.ops, func(op model.Op) bool { return op.Kind == model.OpTxn }) {
 		return b, err
 	}
@@ -55,7 +56,7 @@ func (b *branch) add(s state, ops []model.Op, visits *int) error {
 		succeeded, err := holds(s, ops[i].Txn.Compares, visits)
 		b.nested = append(b.nested, succeeded)
 		if err == nil {
-			err = b.add(s, ops[i].Txn.Branch(succeeded), visits)
+			err = b.add(s, kvop.Branch(ops[i].Txn, succeeded), visits)
 		}
 		if err != nil {
 			return err
@@ -81,7 +82,7 @@ func (b *branch) result(t *model.Txn, results []model.OpResult, revision model.R
 func nest(
 	t *model.Txn, succeeded bool, nested *[]bool, results *[]model.OpResult, revision model.Revision,
 ) *model.TxnResult {
-	ops := t.Branch(succeeded)
+	ops := kvop.Branch(t, succeeded)
 	out := &model.TxnResult{Revision: revision, Succeeded: succeeded, Results: make([]model.OpResult, len(ops))}
 	for i := range ops {
 		if ops[i].Kind == model.OpTxn {
@@ -126,7 +127,7 @@ func holds(s state, compares []model.Compare, visits *int) (bool, error) {
 			}
 			read = c
 		}
-		if !c.Holds(borrowItem(item), found) {
+		if !kvop.Holds(*c, borrowItem(item), found) {
 			return false, nil
 		}
 	}
@@ -135,7 +136,7 @@ func holds(s state, compares []model.Compare, visits *int) (bool, error) {
 		switch c := &compares[i]; {
 		case !c.Interval:
 			continue
-		case c.Target == model.TargetCount:
+		case c.Target == kvop.TargetCount:
 			count = c
 		case i+1 < len(compares) && countsKeysOf(&compares[i+1], c):
 			i++
@@ -152,14 +153,14 @@ func holds(s state, compares []model.Compare, visits *int) (bool, error) {
 
 // countsKeysOf reports whether count is a count of the interval that c compares.
 func countsKeysOf(count, c *model.Compare) bool {
-	return count.Target == model.TargetCount && count.Interval &&
+	return count.Target == kvop.TargetCount && count.Interval &&
 		bytes.Equal(count.Key, c.Key) && bytes.Equal(count.To, c.To)
 }
 
 // holdsForInterval compares each key of an interval, and their number, in one scan that stops as soon
 // as the outcome is known. One of the comparisons may be nil.
 func holdsForInterval(s state, each, count *model.Compare, visits *int) (held bool, err error) {
-	from, to := cmp.Or(each, count).Bounds()
+	from, to := kvop.CompareBounds(*cmp.Or(each, count))
 	keys, held := uint64(0), true
 	switch {
 	case isEmpty(from, to):
@@ -174,7 +175,7 @@ func holdsForInterval(s state, each, count *model.Compare, visits *int) (held bo
 		err = s.scan(from, to, func(item statemachine.Item) bool {
 			keys++
 			*visits--
-			held = each.Holds(borrowItem(item), true)
+			held = kvop.Holds(*each, borrowItem(item), true)
 			if count != nil && keys > count.Number && !countHolds(count, keys) {
 				return false // More keys would not change the count's outcome.
 			}
@@ -187,7 +188,7 @@ func holdsForInterval(s state, each, count *model.Compare, visits *int) (held bo
 				"split it into transactions that read fewer keys", kvlimit.MaxTxnVisits, from)}
 	}
 	if keys == 0 && each != nil {
-		held = each.Holds(model.Item{}, false)
+		held = kvop.Holds(*each, model.Item{}, false)
 	}
 	return held && (count == nil || countHolds(count, keys)), err
 }
@@ -196,11 +197,11 @@ func holdsForInterval(s state, each, count *model.Compare, visits *int) (held bo
 // numeric properties of streams.
 func countHolds(c *model.Compare, keys uint64) bool {
 	switch c.Operator {
-	case model.Equal:
+	case kvop.Equal:
 		return keys == c.Number
-	case model.NotEqual:
+	case kvop.NotEqual:
 		return keys != c.Number
-	case model.Less:
+	case kvop.Less:
 		return keys < c.Number
 	}
 	return keys > c.Number

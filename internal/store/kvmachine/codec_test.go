@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/internal/api/limits/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/api/session"
 	"github.com/ledgerkv/ledgerkv/kv/access"
@@ -227,47 +228,47 @@ func TestDecodeRefuses(t *testing.T) {
 		name, hex, field string
 		is               error
 	}{
-		{"nothing", "", "envelope", model.ErrMalformed},
-		{"half a header", "01 00 0000", "envelope", model.ErrMalformed},
+		{"nothing", "", "envelope", kvop.ErrMalformed},
+		{"half a header", "01 00 0000", "envelope", kvop.ErrMalformed},
 		{"a later version", "02 00 0000 00000000", "envelope", model.ErrUnsupported},
-		{"half a session", "01 0c 0000 00000000 000000000000000000000000", "session", model.ErrMalformed},
-		{"a session without an answer to a later write", "01 18 0000 0b000000" + session + "02 00 0300 00000000 6b6579", "session", model.ErrMalformed},
-		{"a missing session", "01 18 0000 00000000", "envelope", model.ErrMalformed},
+		{"half a session", "01 0c 0000 00000000 000000000000000000000000", "session", kvop.ErrMalformed},
+		{"a session without an answer to a later write", "01 18 0000 0b000000" + session + "02 00 0300 00000000 6b6579", "session", kvop.ErrMalformed},
+		{"a missing session", "01 18 0000 00000000", "envelope", kvop.ErrMalformed},
 		{"a payload", "01 00 0100 0b000000 02000000 02 00 0300 00000000 6b6579 7070", "payloads", model.ErrUnsupported},
-		{"a payload cut off", "01 00 0100 0b000000 03000000 02 00 0300 00000000 6b6579 7070", "envelope", model.ErrMalformed},
-		{"missing payload lengths", "01 00 ffff 00000000 00000000", "envelope", model.ErrMalformed},
-		{"payloads beyond counting", "01 00 0200 00000000 ffffffff ffffffff", "envelope", model.ErrMalformed},
-		{"a command cut off", "01 00 0000 0b000000 02 00 0300 00000000 6b65", "envelope", model.ErrMalformed},
-		{"something behind", "01 00 0000 0b000000 02 00 0300 00000000 6b6579 00", "envelope", model.ErrMalformed},
-		{"no command", "01 00 0000 00000000", "command", model.ErrMalformed},
+		{"a payload cut off", "01 00 0100 0b000000 03000000 02 00 0300 00000000 6b6579 7070", "envelope", kvop.ErrMalformed},
+		{"missing payload lengths", "01 00 ffff 00000000 00000000", "envelope", kvop.ErrMalformed},
+		{"payloads beyond counting", "01 00 0200 00000000 ffffffff ffffffff", "envelope", kvop.ErrMalformed},
+		{"a command cut off", "01 00 0000 0b000000 02 00 0300 00000000 6b65", "envelope", kvop.ErrMalformed},
+		{"something behind", "01 00 0000 0b000000 02 00 0300 00000000 6b6579 00", "envelope", kvop.ErrMalformed},
+		{"no command", "01 00 0000 00000000", "command", kvop.ErrMalformed},
 		{"an unknown command", "01 00 0000 01000000 07", "command", model.ErrUnsupported},
 		{"a get alone", "01 00 0000 09000000 04 00 0100 00000000 6b", "command", model.ErrUnsupported},
-		{"something behind the command", "01 00 0000 0c000000 02 00 0300 00000000 6b6579 00", "command", model.ErrMalformed},
-		{"half a put", "01 00 0000 08000000 01 00 0100 00000000", "put", model.ErrMalformed},
-		{"a put's reserved byte", "01 00 0000 11000000 01 01 0100 00000000 0000000000000000 6b", "put", model.ErrMalformed},
-		{"a put's value cut off", "01 00 0000 12000000 01 00 0100 02000000 0000000000000000 6b 76", "value", model.ErrMalformed},
-		{"a value of 4 GiB", "01 00 0000 12000000 01 00 0100 ffffffff 0000000000000000 6b 76", "value", model.ErrMalformed},
+		{"something behind the command", "01 00 0000 0c000000 02 00 0300 00000000 6b6579 00", "command", kvop.ErrMalformed},
+		{"half a put", "01 00 0000 08000000 01 00 0100 00000000", "put", kvop.ErrMalformed},
+		{"a put's reserved byte", "01 00 0000 11000000 01 01 0100 00000000 0000000000000000 6b", "put", kvop.ErrMalformed},
+		{"a put's value cut off", "01 00 0000 12000000 01 00 0100 02000000 0000000000000000 6b 76", "value", kvop.ErrMalformed},
+		{"a value of 4 GiB", "01 00 0000 12000000 01 00 0100 ffffffff 0000000000000000 6b 76", "value", kvop.ErrMalformed},
 		{"a put without a key", "01 00 0000 10000000 01 00 0000 00000000 0000000000000000", "key", nil},
-		{"a delete's reserved byte", "01 00 0000 09000000 02 00 0100 00000001 6b", "operation", model.ErrMalformed},
-		{"a delete's key cut off", "01 00 0000 09000000 02 00 0200 00000000 6b", "key", model.ErrMalformed},
-		{"half a delete range", "01 00 0000 06000000 03 00 0000 0000", "range", model.ErrMalformed},
-		{"a delete range's flags", "01 00 0000 08000000 03 01 0000 0000 0000", "range", model.ErrMalformed},
-		{"a delete range's reserved bytes", "01 00 0000 08000000 03 00 0000 0000 0100", "range", model.ErrMalformed},
-		{"a compact's reserved bytes", "01 00 0000 10000000 08 01000000000000 0900000000000000", "compact", model.ErrMalformed},
-		{"half a compact", "01 00 0000 09000000 08 00000000000000 09", "compact", model.ErrMalformed},
+		{"a delete's reserved byte", "01 00 0000 09000000 02 00 0100 00000001 6b", "operation", kvop.ErrMalformed},
+		{"a delete's key cut off", "01 00 0000 09000000 02 00 0200 00000000 6b", "key", kvop.ErrMalformed},
+		{"half a delete range", "01 00 0000 06000000 03 00 0000 0000", "range", kvop.ErrMalformed},
+		{"a delete range's flags", "01 00 0000 08000000 03 01 0000 0000 0000", "range", kvop.ErrMalformed},
+		{"a delete range's reserved bytes", "01 00 0000 08000000 03 00 0000 0000 0100", "range", kvop.ErrMalformed},
+		{"a compact's reserved bytes", "01 00 0000 10000000 08 01000000000000 0900000000000000", "compact", kvop.ErrMalformed},
+		{"half a compact", "01 00 0000 09000000 08 00000000000000 09", "compact", kvop.ErrMalformed},
 		{"a compact of nothing", "01 00 0000 10000000 08 00000000000000 0000000000000000", "revision", nil},
-		{"half a transaction", "01 00 0000 04000000 09 000000", "transaction", model.ErrMalformed},
-		{"a transaction's reserved bytes", "01 00 0000 10000000 09 000001 00000000 00000000 00000000", "transaction", model.ErrMalformed},
-		{"comparisons that are not there", "01 00 0000 10000000 09 000000 01000000 00000000 00000000", "comparisons", model.ErrMalformed},
-		{"operations that are not there", "01 00 0000 10000000 09 000000 00000000 00000000 ffffffff", "failure operations", model.ErrMalformed},
-		{"a comparison cut off", "01 00 0000 20000000 09 000000 01000000 00000000 00000000 03 01 0100 00000000 0700000000000000", "key", model.ErrMalformed},
+		{"half a transaction", "01 00 0000 04000000 09 000000", "transaction", kvop.ErrMalformed},
+		{"a transaction's reserved bytes", "01 00 0000 10000000 09 000001 00000000 00000000 00000000", "transaction", kvop.ErrMalformed},
+		{"comparisons that are not there", "01 00 0000 10000000 09 000000 01000000 00000000 00000000", "comparisons", kvop.ErrMalformed},
+		{"operations that are not there", "01 00 0000 10000000 09 000000 00000000 00000000 ffffffff", "failure operations", kvop.ErrMalformed},
+		{"a comparison cut off", "01 00 0000 20000000 09 000000 01000000 00000000 00000000 03 01 0100 00000000 0700000000000000", "key", kvop.ErrMalformed},
 		{"an operand of each kind", "01 00 0000 22000000 09 000000 01000000 00000000 00000000 03 01 0100 01000000 0700000000000000 6b 76", "if comparison 1: operand", nil},
 		{"an unknown target", "01 00 0000 21000000 09 000000 01000000 00000000 00000000 " +
 			"0a 01 0100 00000000 0700000000000000 6b", "if comparison 1: target", nil},
-		{"an unknown operation", "01 00 0000 19000000 09 000000 00000000 01000000 00000000 08 00 0100 00000000 6b", "operation", model.ErrMalformed},
-		{"an operation too few", "01 00 0000 1a000000 09 000000 00000000 01000000 01000000 02 00 0200 00000000 6b6b", "operation", model.ErrMalformed},
-		{"an unknown range flag", "01 00 0000 1c000000 09 000000 00000000 01000000 00000000 05 08 0000 0000 0000 00000000", "range", model.ErrMalformed},
-		{"a limit out of range", "01 00 0000 1c000000 09 000000 00000000 01000000 00000000 05 00 0000 0000 0000 00000080", "limit", model.ErrMalformed},
+		{"an unknown operation", "01 00 0000 19000000 09 000000 00000000 01000000 00000000 08 00 0100 00000000 6b", "operation", kvop.ErrMalformed},
+		{"an operation too few", "01 00 0000 1a000000 09 000000 00000000 01000000 01000000 02 00 0200 00000000 6b6b", "operation", kvop.ErrMalformed},
+		{"an unknown range flag", "01 00 0000 1c000000 09 000000 00000000 01000000 00000000 05 08 0000 0000 0000 00000000", "range", kvop.ErrMalformed},
+		{"a limit out of range", "01 00 0000 1c000000 09 000000 00000000 01000000 00000000 05 00 0000 0000 0000 00000080", "limit", kvop.ErrMalformed},
 		{"a key written twice", "01 00 0000 22000000 09 000000 00000000 02000000 00000000 02 00 0100 00000000 6b 02 00 0100 00000000 6b", "then operations", model.ErrDuplicateWrite},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -302,7 +303,7 @@ func TestEveryCutIsRefused(t *testing.T) {
 	for _, e := range entries {
 		for n := range e.body {
 			var c command
-			require.ErrorIs(t, c.decode(e.body[:n], FormatCounts), model.ErrMalformed, "%s cut to %d bytes", e.name, n)
+			require.ErrorIs(t, c.decode(e.body[:n], FormatCounts), kvop.ErrMalformed, "%s cut to %d bytes", e.name, n)
 		}
 	}
 }

@@ -1,6 +1,9 @@
 package kvmachine
 
-import "github.com/ledgerkv/ledgerkv/kv/model"
+import (
+	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
+	"github.com/ledgerkv/ledgerkv/kv/model"
+)
 
 // refuseNewer refuses features that the active entry format lacks. The group may still have members
 // that don't support them, and all replicas must refuse the same entries.
@@ -61,13 +64,13 @@ func TxnFormat(t *model.Txn) uint32 {
 	}
 	for i := range t.Compares {
 		switch c := &t.Compares[i]; {
-		case c.Target == model.TargetSeen:
+		case c.Target == kvop.TargetSeen:
 			format = FormatRaise
 		case c.Target.OnStreams():
 			format = max(format, FormatStreams)
-		case c.Target == model.TargetCount:
+		case c.Target == kvop.TargetCount:
 			format = max(format, FormatCounts)
-		case c.Interval || c.Target == model.TargetLease:
+		case c.Interval || c.Target == kvop.TargetLease:
 			format = max(format, FormatNested)
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/internal/api/session"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -139,7 +140,7 @@ func openEnvelope(body []byte, format uint32) (in session.Write, command []byte,
 
 // malformed refuses an entry that can't be parsed.
 func malformed(field, format string, args ...any) error {
-	return &model.InvalidError{Field: field, Problem: fmt.Sprintf(format, args...), Err: model.ErrMalformed}
+	return &model.InvalidError{Field: field, Problem: fmt.Sprintf(format, args...), Err: kvop.ErrMalformed}
 }
 
 // unsupported refuses an entry that uses a reserved feature.

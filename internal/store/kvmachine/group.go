@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/backup/revisions"
+	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/kv/access"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -29,10 +30,10 @@ func WaitForReadLevel(ctx context.Context, group *node.Group, level model.ReadLe
 		}
 		err := ctx.Err()
 		switch {
-		case level.Kind == model.LevelAtLeastIndex && d.Index > group.Applied():
+		case level.Kind == kvop.LevelAtLeastIndex && d.Index > group.Applied():
 			err = awaitIndex(ctx, group, d.Index)
-		case level.Kind == model.LevelMaxStaleness && d.Index > group.Applied():
-			_, err = group.Fresh(ctx, level.Staleness()) // Unlike WaitApplied, it ends if the replica is cut off.
+		case level.Kind == kvop.LevelMaxStaleness && d.Index > group.Applied():
+			_, err = group.Fresh(ctx, kvop.Staleness(level)) // Unlike WaitApplied, it ends if the replica is cut off.
 		case d.Index > 0:
 			err = group.WaitApplied(ctx, d.Index)
 		}
@@ -51,7 +52,7 @@ func WaitForReadLevel(ctx context.Context, group *node.Group, level model.ReadLe
 
 // checkRevisionKept fails if a restore has skipped the revision that a level has waited for.
 func checkRevisionKept(group *node.Group, level model.ReadLevel) error {
-	if level.Kind == model.LevelAtLeastRevision && Runs(group) && Gaps(Of(group)).Has(model.Revision(level.Bound)) {
+	if level.Kind == kvop.LevelAtLeastRevision && Runs(group) && Gaps(Of(group)).Has(model.Revision(level.Bound)) {
 		return revisions.Lost("level", fmt.Sprintf("revision %d", level.Bound))
 	}
 	return nil
@@ -99,17 +100,17 @@ type Demand struct {
 // callers use WaitForReadLevel. REQUIRES: as in WaitForReadLevel.
 func DemandOf(group *node.Group, level model.ReadLevel) Demand {
 	switch level.Kind {
-	case model.LevelLocal:
+	case kvop.LevelLocal:
 		return Demand{}
-	case model.LevelAtLeastIndex:
+	case kvop.LevelAtLeastIndex:
 		return Demand{Index: node.Index(level.Bound)}
-	case model.LevelAtLeastRevision:
+	case kvop.LevelAtLeastRevision:
 		return demandRevision(group, model.Revision(level.Bound))
-	case model.LevelMaxStaleness:
-		if index, ok := group.FreshIndex(level.Staleness()); ok {
+	case kvop.LevelMaxStaleness:
+		if index, ok := group.FreshIndex(kvop.Staleness(level)); ok {
 			return Demand{Index: index}
 		}
-	case model.LevelLease:
+	case kvop.LevelLease:
 		if index, ok := group.LeaseRead(); ok {
 			return Demand{Index: index}
 		}

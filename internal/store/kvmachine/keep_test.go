@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/internal/api/limits/kvlimit"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -70,7 +71,7 @@ func TestKeptValuesCountTowardsTheSizeOfAnEntry(t *testing.T) {
 func TestMalformedPutsThatKeepAreRefused(t *testing.T) {
 	f := newFed(t)
 	f.ok(AppendPut(nil, []byte("k"), nil))
-	f.refused(AppendSingle(nil, keepValue("k", 0)), model.ErrMalformed)
+	f.refused(AppendSingle(nil, keepValue("k", 0)), kvop.ErrMalformed)
 	for _, op := range []model.Op{
 		{Kind: model.OpPut, Key: []byte("k"), KeepValue: true, Value: []byte("v")},
 		{Kind: model.OpPut, Key: []byte("k"), KeepLease: true, Lease: 7},
@@ -101,9 +102,9 @@ func TestHistoryLimitsAreStoredAndBounded(t *testing.T) {
 		f.ok(AppendSettings(nil, fmt.Sprint("n", i), limits))
 	}
 	f.refused(AppendSettings(nil, "more", limits), model.ErrTooLarge)
-	f.refused(AppendSettings(nil, "", limits), model.ErrMalformed)
+	f.refused(AppendSettings(nil, "", limits), kvop.ErrMalformed)
 	f.ok(AppendSettings(nil, "n1", MemberSettings{Keep: time.Hour}))
-	f.refused(AppendSettings(nil, "n1", MemberSettings{Etcd: string(make([]byte, 513))}), model.ErrMalformed)
+	f.refused(AppendSettings(nil, "n1", MemberSettings{Etcd: string(make([]byte, 513))}), kvop.ErrMalformed)
 	f.ok(AppendSettings(nil, "n2", MemberSettings{}))
 	require.Zero(t, f.Revision())
 

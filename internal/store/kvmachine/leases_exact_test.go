@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/internal/api/limits/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/api/session"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -50,6 +51,6 @@ func TestARevivedLeaseRefusesSessionWritesAfterAReload(t *testing.T) {
 	require.ErrorIs(t, m.refusalIn(FormatExactLeases-1, revival), model.ErrUnsupported)
 	m.ok(revival)
 	m = fed{NewMachine(m.engine), t}
-	m.refused(inOne(AppendPut(nil, []byte("k"), nil), 1, 1, 1), model.ErrMalformed)
+	m.refused(inOne(AppendPut(nil, []byte("k"), nil), 1, 1, 1), kvop.ErrMalformed)
 	m.put("k", 1)
 }

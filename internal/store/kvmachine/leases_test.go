@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/internal/api/limits/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/api/session"
 	"github.com/ledgerkv/ledgerkv/internal/harness/enginetest"
@@ -174,8 +175,8 @@ func TestAWriteOfASessionHappensOnce(t *testing.T) {
 	require.Equal(t, second, m.ok(inOne(AppendTxn(nil, txn), 7, 2, 1)))
 	require.Equal(t, Deleted(1), m.ok(inOne(AppendDelete(nil, []byte("k")), 7, 3, 2)).Data)
 	require.Equal(t, Deleted(1), m.ok(inOne(AppendDelete(nil, []byte("k")), 7, 3, 2)).Data)
-	m.refused(inOne(put, 7, 1, 1), model.ErrMalformed) // it is acknowledged, so no client waits for it
-	m.refused(inOne(put, 7, 2+kvlimit.MaxSessionWrites, 2), model.ErrMalformed)
+	m.refused(inOne(put, 7, 1, 1), kvop.ErrMalformed) // it is acknowledged, so no client waits for it
+	m.refused(inOne(put, 7, 2+kvlimit.MaxSessionWrites, 2), kvop.ErrMalformed)
 
 	require.Nil(t, m.ok(inOne(AppendDelete(nil, []byte("k")), 7, 4, 4)).Data)
 	m.ok(put)

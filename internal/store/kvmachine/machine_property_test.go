@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
 	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
 	"github.com/ledgerkv/ledgerkv/internal/store/image"
@@ -80,11 +81,11 @@ func (g generator) op() model.Op {
 func (g generator) compare(now model.Revision) model.Compare {
 	c := model.Compare{Target: model.Target(1 + g.rng.IntN(6)), Operator: model.Operator(1 + g.rng.IntN(4)), Key: g.key()}
 	switch c.Target {
-	case model.TargetVersion, model.TargetCount:
+	case kvop.TargetVersion, kvop.TargetCount:
 		c.Number = g.rng.Uint64N(3)
-	case model.TargetValue:
+	case kvop.TargetValue:
 		c.Value = g.value()
-	case model.TargetLease:
+	case kvop.TargetLease:
 		c.Number = g.rng.Uint64N(2)
 	default:
 		c.Number = g.rng.Uint64N(uint64(now) + 2)
@@ -166,7 +167,7 @@ func (g generator) plainCommand(now model.Revision) commandOf {
 		}}
 	case 6:
 		body := kvmachine.AppendPut(nil, g.key(), g.value())
-		return commandOf{body[:g.rng.IntN(len(body))], func(*oracle) any { return model.ErrMalformed }}
+		return commandOf{body[:g.rng.IntN(len(body))], func(*oracle) any { return kvop.ErrMalformed }}
 	}
 	t := g.txn(now)
 	return commandOf{kvmachine.AppendTxn(nil, t), func(o *oracle) any {

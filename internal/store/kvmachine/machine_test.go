@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/internal/api/limits/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -149,7 +150,7 @@ func TestRefusedEntriesChangeNothing(t *testing.T) {
 		is   error
 	}{
 		"rubbish":             {b("rubbish!"), model.ErrUnsupported},
-		"nothing":             {nil, model.ErrMalformed},
+		"nothing":             {nil, kvop.ErrMalformed},
 		"a key written twice": {kvmachine.AppendTxn(nil, twice), model.ErrDuplicateWrite},
 		"a future revision":   {future, model.ErrFutureRevision},
 		"a long key":          {kvmachine.AppendPut(nil, make([]byte, kvlimit.MaxKeyBytes+1), nil), model.ErrTooLarge},

@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv/access"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -56,7 +57,7 @@ func (g generator) allowed(now model.Revision) commandOf {
 	}
 	return commandOf{kvmachine.AllowedBy(c.body, version), func(o *oracle) any {
 		before := *o
-		if data := c.apply(&before); data == model.ErrMalformed || data == model.ErrDuplicateWrite {
+		if data := c.apply(&before); data == kvop.ErrMalformed || data == model.ErrDuplicateWrite {
 			return data
 		}
 		if version != o.version {

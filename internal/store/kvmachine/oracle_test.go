@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -89,18 +90,18 @@ func (o *oracle) holds(compares []model.Compare) bool {
 		if c.Interval {
 			items = interval(now, model.RangeOptions{From: c.Key, To: c.To})
 		}
-		if c.Target == model.TargetCount {
+		if c.Target == kvop.TargetCount {
 			n := uint64(len(slices.DeleteFunc(items, func(item model.Item) bool { return item.Version == 0 })))
 			if !map[string]bool{"=": n == c.Number, "!=": n != c.Number, "<": n < c.Number, ">": n > c.Number}[c.Operator.String()] {
 				return false
 			}
 			continue
 		}
-		if len(items) == 0 && !c.Holds(model.Item{}, false) {
+		if len(items) == 0 && !kvop.Holds(c, model.Item{}, false) {
 			return false
 		}
 		for _, item := range items {
-			if !c.Holds(item, item.Version > 0) {
+			if !kvop.Holds(c, item, item.Version > 0) {
 				return false
 			}
 		}

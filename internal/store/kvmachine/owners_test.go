@@ -6,6 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/internal/api/session"
 	"github.com/ledgerkv/ledgerkv/kv/access"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -33,7 +34,7 @@ func TestLeasesAreCountedForTheirOwner(t *testing.T) {
 	require.ErrorIs(t, grant(3, "ann"), model.ErrQuota)
 	require.ErrorIs(t, grant(2, "ann"), model.ErrLeaseExists, "a repeated grant learns that it has succeeded")
 	require.NoError(t, grant(4, "bob"))
-	require.ErrorIs(t, grant(5, ""), model.ErrMalformed)
+	require.ErrorIs(t, grant(5, ""), kvop.ErrMalformed)
 
 	f = fed{NewMachine(f.engine), t} // loads the attributes
 	for id, want := range map[model.LeaseID]string{1: "ann", 4: "bob", 9: ""} {

@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/backup/revisions"
+	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/internal/store/watch"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/statemachine"
@@ -50,7 +51,7 @@ func TestARaiseEndsEveryEarlierWatch(t *testing.T) {
 
 func TestARaiseIsRefusedBelowItsFormatOrOutOfRange(t *testing.T) {
 	f := newFed(t)
-	seen := AppendTxn(nil, model.If(model.StreamSeen("s", 1)).Then(model.Append("s", nil)))
+	seen := AppendTxn(nil, model.If(kvop.StreamSeen("s", 1)).Then(model.Append("s", nil)))
 	for _, body := range [][]byte{AppendRaise(nil, 1000), seen} {
 		entry := statemachine.Entry{Index: f.Applied() + 1, Format: FormatRaise - 1, Body: body}
 		results := make([]statemachine.Result, 1)

@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/kv/access"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -75,7 +76,7 @@ func (m *Machine) WouldRelease(body []byte) bool {
 }
 
 func (c *command) setsOneRole() bool {
-	return len(c.access) == 1 && c.access[0].Kind == access.KindRole && c.access[0].Record != nil
+	return len(c.access) == 1 && c.access[0].Kind == kvop.AccessRole && c.access[0].Record != nil
 }
 
 func (m *Machine) shrinksRole(change access.Change) bool {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/internal/api/limits/kvlimit"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -32,7 +33,7 @@ const (
 // invalidReasons are the named reasons of an InvalidError. Their indexes are stored, so add new
 // ones at the end.
 var invalidReasons = [...]error{
-	nil, model.ErrTooLarge, model.ErrDuplicateWrite, model.ErrUnsupported, model.ErrMalformed,
+	nil, model.ErrTooLarge, model.ErrDuplicateWrite, model.ErrUnsupported, kvop.ErrMalformed,
 	model.ErrLeaseNotFound, model.ErrLeaseExists, model.ErrSessionEnded, model.ErrQuota,
 	model.ErrAccessChanged, model.ErrBadCounter, model.ErrNotFound,
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -52,7 +53,7 @@ var results = []struct {
 	{"access changed meanwhile", "01 04 0000 | 09 000000 00000000 00000000", &model.InvalidError{Err: model.ErrAccessChanged}},
 	{"access changed", "01 08 0000 | 0500000000000000", kvmachine.AccessVersion(5)},
 	{"missing leases", "01 07 0000 | 01000000 0500000000000000", kvmachine.MissingLeases{5}},
-	{"malformed", "01 04 0000 | 04 000000 00000000 00000000", &model.InvalidError{Err: model.ErrMalformed}},
+	{"malformed", "01 04 0000 | 04 000000 00000000 00000000", &model.InvalidError{Err: kvop.ErrMalformed}},
 	{"compacted", "01 05 0000 | 00 000000 0200000000000000 0300000000000000",
 		&model.RevisionError{Asked: 2, Bound: 3, Err: model.ErrCompacted}},
 	{"future revision", "01 05 0000 | 01 000000 0400000000000000 0300000000000000",

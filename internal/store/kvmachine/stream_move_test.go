@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/internal/harness/enginetest"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/statemachine"
@@ -154,5 +155,5 @@ func TestMovesAndTrimsNeedTheirEntryFormat(t *testing.T) {
 	l.refused(moveEntry(commandCopy, nil), model.ErrUnsupported)
 	l.refused(moveEntry(commandMove, nil), model.ErrUnsupported)
 	l.refused(entryOf(model.SetDefaultRetention(model.Retention{RemoveConsumed: true})), model.ErrUnsupported)
-	l.refused(AppendTxn(nil, model.If(model.StreamSeen("s", 1)).Then(model.TrimStream("s", 0))), model.ErrUnsupported)
+	l.refused(AppendTxn(nil, model.If(kvop.StreamSeen("s", 1)).Then(model.TrimStream("s", 0))), model.ErrUnsupported)
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/internal/api/limits/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/harness/enginetest"
 	"github.com/ledgerkv/ledgerkv/internal/store/image"
@@ -187,10 +188,10 @@ func TestAStaleOrWrongIndexEntryIsRefused(t *testing.T) {
 	body := appendIndex(nil, right)
 	for at := len(body) - len(right.blocks); at < len(body); at++ {
 		body[at] ^= 1
-		l.refused(body, model.ErrMalformed)
+		l.refused(body, kvop.ErrMalformed)
 		body[at] ^= 1
 	}
-	l.refused(appendIndex(nil, indexCommand{rows: 3}), model.ErrMalformed)
+	l.refused(appendIndex(nil, indexCommand{rows: 3}), kvop.ErrMalformed)
 	require.Error(t, l.do(appendIndex(nil, indexCommand{rows: 4, blocks: right.blocks})).(error))
 
 	l.ops(model.DeleteStream("gone"), appendTo("gone", "again"), appendTo("s", "c"))

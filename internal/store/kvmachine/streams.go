@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/internal/store/streamindex"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -150,9 +151,9 @@ func (s *applier) streamNumber(c *model.Compare) uint64 {
 
 func comparedNumber(m *Machine, c *model.Compare, info model.StreamInfo) uint64 {
 	switch c.Target {
-	case model.TargetGeneration:
+	case kvop.TargetGeneration:
 		return info.Generation
-	case model.TargetSeen:
+	case kvop.TargetSeen:
 		if Gaps(m).Has(model.Revision(c.Number)) {
 			return 0
 		}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
 	"github.com/ledgerkv/ledgerkv/internal/store/watch"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -136,7 +137,7 @@ func TestWatchersGetEachChangeOnce(t *testing.T) {
 			for f.woken {
 				f.woken = f.take(t)
 			}
-			from, to := f.opts.Bounds()
+			from, to := kvop.WatchBounds(f.opts)
 			var expected []model.Event
 			for _, e := range m.events {
 				if k := e.Item.Key; e.Item.ModRevision >= f.opts.Revision && bytes.Compare(from, k) <= 0 &&

@@ -3,6 +3,7 @@ package watch
 import (
 	"slices"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
@@ -42,7 +43,7 @@ type Watcher struct {
 // wake is called once, as soon as there may be new changes. wake is called by [Hub.Publish] or
 // Hub.Close, and must not block. One last call of wake may arrive after [Watcher.Close].
 func (h *Hub) Watch(opts model.WatchOptions, wake func()) (*Watcher, error) {
-	from, to := opts.Bounds()
+	from, to := kvop.WatchBounds(opts)
 	w := &Watcher{hub: h, wake: wake, previous: opts.Previous, next: opts.Revision}
 	h.mu.Lock()
 	defer h.mu.Unlock()

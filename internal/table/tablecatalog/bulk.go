@@ -3,6 +3,7 @@ package tablecatalog
 import (
 	"math/rand/v2"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -37,7 +38,7 @@ func BulkOf(txn *model.Txn) (_ BulkID, more bool) {
 		return 0, false
 	}
 	for _, c := range txn.Compares {
-		if c.Target == model.TargetVersion && c.Operator == model.NotEqual && c.Number>>56 == bulkTag>>56 {
+		if c.Target == kvop.TargetVersion && c.Operator == kvop.NotEqual && c.Number>>56 == bulkTag>>56 {
 			return BulkID(c.Number & (bulkMoreFlag - 1)), c.Number&bulkMoreFlag != 0
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/internal/api/limits/kvlimit"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -53,7 +54,7 @@ func (w *writer) flush(ctx context.Context) error {
 		ops := make([]model.Op, 0, b.ops)
 		for _, revision := range b.revisions {
 			if len(ops) > 0 {
-				ops = append(ops, model.NextRevision())
+				ops = append(ops, kvop.NextRevision())
 			}
 			ops = append(ops, revision...)
 		}

@@ -196,7 +196,7 @@ func (f *follower) finish(ctx context.Context, initial accounts) accounts {
 // confirm copies the latest leases, and fails unless the store has etcd's latest revision and nothing else.
 func (f *follower) confirm(ctx context.Context) error {
 	// This read is linearizable, so the member then also knows the latest leases.
-	newest, err := f.from.Revision(ctx)
+	newest, err := f.from.latestRevision(ctx)
 	if err == nil {
 		err = f.syncLeases(ctx)
 	}

@@ -28,8 +28,8 @@ const (
 	refusalPatience = time.Minute
 )
 
-// Revision returns etcd's latest revision.
-func (e *Etcd) Revision(ctx context.Context) (int64, error) {
+// latestRevision returns etcd's latest revision.
+func (e *Etcd) latestRevision(ctx context.Context) (int64, error) {
 	var r pb.RangeResponse
 	err := e.call(ctx, pb.KV_Range_FullMethodName, &pb.RangeRequest{Key: []byte{0}, CountOnly: true}, &r)
 	return r.GetHeader().GetRevision(), err
@@ -37,7 +37,7 @@ func (e *Etcd) Revision(ctx context.Context) (int64, error) {
 
 // read fills c with all keys at the newest revision, all leases, and the accounts.
 func (e *Etcd) read(ctx context.Context, c *content) (err error) {
-	if c.revision, err = e.Revision(ctx); err != nil {
+	if c.revision, err = e.latestRevision(ctx); err != nil {
 		return err
 	}
 	if err := e.readKeys(ctx, c); err != nil {

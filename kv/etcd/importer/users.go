@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/backup"
+	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/internal/api/limits/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/api/rights"
 	"github.com/ledgerkv/ledgerkv/internal/base/clock"
@@ -169,7 +170,7 @@ func (w *writer) applyPlan(ctx context.Context, store *accessStore, a accounts, 
 	if !state.HasUsers() && len(users) > 0 && (!enable || len(steps(users)) > 1) {
 		users = slices.Insert(users, 0, access.DisableAuth())
 	}
-	if enable && (state.HasUsers() || users[0].Kind == access.KindAuthDisabled) {
+	if enable && (state.HasUsers() || users[0].Kind == kvop.AccessAuthDisabled) {
 		users = append(users, access.EnableAuth())
 	}
 	if _, _, err := state.Apply(slices.Concat(p.roles, users)); err != nil {
@@ -219,7 +220,7 @@ func protect(state *access.State, token string) (changes []access.Change) {
 func (s *accessStore) step(ctx context.Context, seen uint64, changes []access.Change, enables bool) (uint64, error) {
 	version, err := s.change(ctx, seen, changes...)
 	// Only disabling authentication keeps its version check, since an operator may have added a user.
-	if enables || changes[0].Kind != access.KindAuthDisabled {
+	if enables || changes[0].Kind != kvop.AccessAuthDisabled {
 		seen = 0
 	}
 	for first := err; errors.Is(err, errUncertain) && clock.Sleep(ctx, retryPause) == nil; {

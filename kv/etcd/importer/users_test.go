@@ -295,7 +295,7 @@ func TestFollowProtectsTheStoreAndCopiesTheUsersWhenItEnds(t *testing.T) {
 	copied, err := Dial(DialOptions{Endpoints: []string{c.Host(0).Addr("etcd")}, User: "root", Password: "secret of root"})
 	require.NoError(t, err)
 	defer copied.Close()
-	_, err = copied.Revision(t.Context())
+	_, err = copied.latestRevision(t.Context())
 	require.NoError(t, err, "root keeps its password")
 }
 

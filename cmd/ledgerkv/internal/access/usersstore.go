@@ -9,6 +9,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/connect"
+	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/kv/access"
 )
 
@@ -91,7 +92,7 @@ func holdsUsers(ctx context.Context, c *client.Client) (bool, error) {
 		return false, err
 	}
 	return slices.ContainsFunc(state.Records(), func(r access.Change) bool {
-		return r.Kind == access.KindUser || r.Kind == access.KindRole
+		return r.Kind == kvop.AccessUser || r.Kind == kvop.AccessRole
 	}), nil
 }
 

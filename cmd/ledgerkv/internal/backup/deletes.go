@@ -16,6 +16,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/units"
 	"github.com/ledgerkv/ledgerkv/internal/base/text"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
+	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/undo"
 )
 
@@ -165,22 +166,22 @@ func describeKeys(d *undo.LargeDelete) string {
 
 // deletesJSON is undo.Found as it is printed.
 type deletesJSON struct {
-	Deletes []deleteJSON    `json:"deletes"`
-	More    bool            `json:"more"`
-	From    client.Revision `json:"from_revision"`
-	To      client.Revision `json:"to_revision"`
+	Deletes []deleteJSON   `json:"deletes"`
+	More    bool           `json:"more"`
+	From    model.Revision `json:"from_revision"`
+	To      model.Revision `json:"to_revision"`
 }
 
 type deleteJSON struct {
-	ID           string          `json:"id,omitempty"`
-	Undo         string          `json:"undo,omitempty"`
-	Revision     client.Revision `json:"revision,omitzero"`
-	LastRevision client.Revision `json:"last_revision,omitzero"`
-	Time         time.Time       `json:"time,omitzero"`
-	Keys         uint64          `json:"keys"`
-	Prefix       *string         `json:"prefix,omitempty"`
-	PrefixBase64 *string         `json:"prefix_base64,omitempty"`
-	Parts        []partJSON      `json:"parts,omitempty"`
+	ID           string         `json:"id,omitempty"`
+	Undo         string         `json:"undo,omitempty"`
+	Revision     model.Revision `json:"revision,omitzero"`
+	LastRevision model.Revision `json:"last_revision,omitzero"`
+	Time         time.Time      `json:"time,omitzero"`
+	Keys         uint64         `json:"keys"`
+	Prefix       *string        `json:"prefix,omitempty"`
+	PrefixBase64 *string        `json:"prefix_base64,omitempty"`
+	Parts        []partJSON     `json:"parts,omitempty"`
 }
 
 type partJSON struct {

@@ -16,6 +16,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/output"
 	"github.com/ledgerkv/ledgerkv/internal/api/backup"
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
+	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
 const restoreHelp = `Loads keys, values and leases from FILE or standard input into a store. It accepts the output of
@@ -95,7 +96,7 @@ func restoreVerb() cli.Verb {
 				}
 				opts := backupfile.RestoreOptions{
 					Name: name, Timeout: conn.Timeout, Overwrite: *overwrite, SkipChecksum: *skipChecksum,
-					MinRevision: client.Revision(*minRevision), AllowLowerRevision: *allowLower, KeysOnly: *keysOnly,
+					MinRevision: model.Revision(*minRevision), AllowLowerRevision: *allowLower, KeysOnly: *keysOnly,
 				}
 				if output.IsTerminal(call.Err) {
 					progress := output.Unescaped(call.Err)

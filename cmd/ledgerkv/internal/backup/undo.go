@@ -18,6 +18,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/api/backup"
 	"github.com/ledgerkv/ledgerkv/internal/base/text"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
+	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/undo"
 )
 
@@ -201,7 +202,7 @@ func (u *undoCommand) check(call *cli.Call) error {
 			u.opts.Prefixes = append(u.opts.Prefixes, []byte(prefix))
 		}
 	}
-	u.opts.Revision, u.opts.Time = client.Revision(u.point.revision), u.point.time.Time
+	u.opts.Revision, u.opts.Time = model.Revision(u.point.revision), u.point.time.Time
 	narrowed := len(call.Args) > 0 || u.opts.Table != ""
 	switch err := u.opts.Validate(); {
 	case u.opts.All && narrowed, !u.opts.All && !narrowed && u.opts.Delete == "":
@@ -293,7 +294,7 @@ type changeJSON struct {
 
 func (u *undoCommand) printChange(w io.Writer, c *undo.Change) error {
 	if u.past.out == output.JSON {
-		item := func(i *client.Item) *backup.Item {
+		item := func(i *model.Item) *backup.Item {
 			if i == nil {
 				return nil
 			}
@@ -312,7 +313,7 @@ func (u *undoCommand) printChange(w io.Writer, c *undo.Change) error {
 }
 
 // briefValue quotes the beginning of an item's value. The item may be nil.
-func briefValue(item *client.Item) string {
+func briefValue(item *model.Item) string {
 	const shown = 60
 	switch {
 	case item == nil:

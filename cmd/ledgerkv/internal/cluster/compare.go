@@ -16,6 +16,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/connect"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/output"
+	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/node"
 )
 
@@ -62,7 +63,7 @@ requires admin rights. Each node reads all its keys. The command fails if it can
 
 // hasher is the part of a client that hashes replicas.
 type hasher interface {
-	HashAt(ctx context.Context, endpoint string, revision client.Revision) (client.StateHash, error)
+	HashAt(ctx context.Context, endpoint string, revision model.Revision) (client.StateHash, error)
 	MetadataHashAt(ctx context.Context, endpoint string) (client.StateHash, error)
 }
 
@@ -97,7 +98,7 @@ func compareReplicas(ctx context.Context, c hasher, nodes []NodeJSON) (agreement
 	if len(replicas) == 0 {
 		return result, errors.Join(errors.New("no node that responds has the store"), unreachable)
 	}
-	err := compareKeys(ctx, c, replicas, client.Revision(result.Revision))
+	err := compareKeys(ctx, c, replicas, model.Revision(result.Revision))
 	if err == nil {
 		err = compareMetadata(ctx, c, replicas)
 	}
@@ -135,7 +136,7 @@ func hashAll(nodes []NodeJSON, hash func(endpoint string) (client.StateHash, err
 	return hashes, errors.Join(errs...)
 }
 
-func compareKeys(ctx context.Context, c hasher, nodes []NodeJSON, revision client.Revision) error {
+func compareKeys(ctx context.Context, c hasher, nodes []NodeJSON, revision model.Revision) error {
 	if revision == 0 { // a replica has no keys yet
 		return nil
 	}
@@ -164,7 +165,7 @@ func compareMetadata(ctx context.Context, c hasher, nodes []NodeJSON) error {
 	ctx, cancel := connect.Brief(ctx)
 	defer cancel()
 	type sample struct{ node, hash string }
-	atIndex, seen, agreed := map[client.Index]sample{}, map[sample]bool{}, map[string]bool{}
+	atIndex, seen, agreed := map[model.Index]sample{}, map[sample]bool{}, map[string]bool{}
 	for {
 		hashes, err := hashAll(nodes, func(endpoint string) (client.StateHash, error) {
 			return c.MetadataHashAt(ctx, endpoint)

@@ -25,7 +25,7 @@ type scriptedReplicas struct {
 	of map[string]*scriptedReplica
 }
 
-func (s *scriptedReplicas) HashAt(_ context.Context, endpoint string, _ client.Revision) (client.StateHash, error) {
+func (s *scriptedReplicas) HashAt(_ context.Context, endpoint string, _ model.Revision) (client.StateHash, error) {
 	return client.StateHash{Hash: []byte(s.of[endpoint].keys)}, nil
 }
 
@@ -42,7 +42,7 @@ func (s *scriptedReplicas) MetadataHashAt(_ context.Context, endpoint string) (c
 
 func TestCompareReportsOnlyRealDifferences(t *testing.T) {
 	t.Parallel()
-	at := func(index client.Index, hash string) client.StateHash {
+	at := func(index model.Index, hash string) client.StateHash {
 		return client.StateHash{Metadata: []byte(hash), MetadataApplied: index}
 	}
 	replica := func(keys string, metadata ...client.StateHash) *scriptedReplica {

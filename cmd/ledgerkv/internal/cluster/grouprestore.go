@@ -14,6 +14,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/output"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/units"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
+	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
 func groupRestoreVerb() cli.Verb {
@@ -47,7 +48,7 @@ answers.` + needsAdmin,
 		Exits: map[int]string{cli.ExitUnequal: "the cluster has a group with this name, and --replace is not set"},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
 			var at units.TodayValue
-			var r client.GroupRestore
+			var r model.GroupRestore
 			flags.Var(&at, "time", "use the state at this `time`, such as 14:00 (today, in this machine's zone), "+
 				`2026-03-01T09:30:00Z or "10m ago" (default the latest)`)
 			flags.StringVar(&r.From, "from", "",
@@ -77,7 +78,7 @@ answers.` + needsAdmin,
 }
 
 func restoreGroup(
-	ctx context.Context, call *cli.Call, c *client.Client, r client.GroupRestore, out output.Format,
+	ctx context.Context, call *cli.Call, c *client.Client, r model.GroupRestore, out output.Format,
 ) error {
 	progress := output.NewProgressLine(call.Err, "")
 	ctx = fault.WithProgress(ctx, func(p *fault.Progress) {
@@ -127,7 +128,7 @@ func restoreGroup(
 
 // presentGroup returns the group that a request is about to replace as NAME@ID, or "". If the answer to the request is
 // lost, nothing else tells the way back.
-func presentGroup(ctx context.Context, c *client.Client, r client.GroupRestore) (string, error) {
+func presentGroup(ctx context.Context, c *client.Client, r model.GroupRestore) (string, error) {
 	if !r.Replace || r.DryRun {
 		return "", nil
 	}
@@ -141,7 +142,7 @@ func presentGroup(ctx context.Context, c *client.Client, r client.GroupRestore) 
 }
 
 // withSameTime names the time for a repetition, because an age would mean a later one.
-func withSameTime(r client.GroupRestore) string {
+func withSameTime(r model.GroupRestore) string {
 	if r.Time.IsZero() {
 		return ""
 	}

@@ -247,7 +247,7 @@ The group gets a new ID, and regains its replicas by itself. Restart its clients
 		Exits:    map[int]string{cli.ExitNotFound: "there is no such group"},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
 			var conn connect.Flags
-			var r client.GroupRecovery
+			var r model.GroupRecovery
 			flags.BoolVar(&r.AcceptLoss, "accept-loss", false, "give up the writes that only the lost nodes have")
 			run := func(ctx context.Context, call *cli.Call, c *client.Client, out output.Format) error {
 				r.Name = call.Args[0]
@@ -283,7 +283,7 @@ const recoveryCopyTime = time.Hour
 // recoveryCopyTime. The recovery itself reports any other error.
 func checkRecovery(ctx context.Context, conn *connect.Flags, name string) error {
 	return conn.With(ctx, func(ctx context.Context, c *client.Client) error {
-		_, err := c.RecoverGroup(ctx, client.GroupRecovery{Name: name})
+		_, err := c.RecoverGroup(ctx, model.GroupRecovery{Name: name})
 		if errors.Is(err, client.ErrUnavailable) || errors.Is(err, context.DeadlineExceeded) {
 			return err
 		}

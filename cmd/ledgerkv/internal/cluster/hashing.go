@@ -10,6 +10,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/connect"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
+	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
 // unreportedScanTime is how long the mere answers of a node that is too old to report its progress count as progress.
@@ -32,7 +33,7 @@ type scan struct {
 }
 
 // HashAt implements hasher.
-func (h *watchedHasher) HashAt(ctx context.Context, endpoint string, rev client.Revision) (client.StateHash, error) {
+func (h *watchedHasher) HashAt(ctx context.Context, endpoint string, rev model.Revision) (client.StateHash, error) {
 	s := new(scan)
 	began := time.Now()
 	h.update(func() { h.scans[endpoint] = s })

@@ -6,6 +6,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
+	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
 // ReadFlags are the flags of the verbs that read. They select the read level and the node to ask.
@@ -39,7 +40,7 @@ func (r *ReadFlags) Level(call *cli.Call) (client.ReadLevel, error) {
 		off   bool
 	}{
 		{"local", client.Local, !r.local}, {"lease", client.Lease, !r.lease},
-		{"at-least", client.AtLeastRevision(client.Revision(r.atLeast)), false},
+		{"at-least", client.AtLeastRevision(model.Revision(r.atLeast)), false},
 		{"max-staleness", client.MaxStaleness(r.staleness), false},
 	} {
 		if call.AnyGiven(x.flag) && !x.off {

@@ -12,6 +12,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/connect"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/output"
+	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
 func compactVerb() cli.Verb {
@@ -58,7 +59,7 @@ for which a replica has run.`,
 }
 
 // compactArgument returns REVISION, or 0 if an age was given instead.
-func compactArgument(call *cli.Call, age time.Duration) (client.Revision, error) {
+func compactArgument(call *cli.Call, age time.Duration) (model.Revision, error) {
 	switch byAge := call.AnyGiven("older-than"); {
 	case byAge == (len(call.Args) > 0):
 		return 0, cli.Misuse("expected either REVISION or --older-than")
@@ -72,14 +73,14 @@ func compactArgument(call *cli.Call, age time.Duration) (client.Revision, error)
 		return 0, cli.Misuse("REVISION: expected a number from 1 on, found %q; for an age use --older-than",
 			call.Args[0])
 	}
-	return client.Revision(revision), nil
+	return model.Revision(revision), nil
 }
 
 type compactJSON struct {
 	// Revision is the oldest readable revision after the compaction, and Previous the oldest before it.
-	Revision client.Revision `json:"revision"`
-	Previous client.Revision `json:"previous"`
-	Newest   client.Revision `json:"newest"`
+	Revision model.Revision `json:"revision"`
+	Previous model.Revision `json:"previous"`
+	Newest   model.Revision `json:"newest"`
 	// Compacted is false if there was nothing to do, and in a dry run.
 	Compacted bool `json:"compacted"`
 }
@@ -98,7 +99,7 @@ func (r compactJSON) String() string {
 }
 
 func compact(
-	ctx context.Context, c *client.Client, to client.Revision, age time.Duration, dryRun bool,
+	ctx context.Context, c *client.Client, to model.Revision, age time.Duration, dryRun bool,
 ) (compactJSON, error) {
 	now, err := c.Range(ctx, emptyRange)
 	if err != nil {

@@ -10,6 +10,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/connect"
 	"github.com/ledgerkv/ledgerkv/internal/api/backup"
 	"github.com/ledgerkv/ledgerkv/internal/api/scan/paging"
+	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
 // countAtOnce counts up to limit keys, or all if it is 0, in a single request.
@@ -45,7 +46,7 @@ func countKeys(
 			return
 		}
 		begun = true
-		found, err := readPages(ctx, store, w, "counted", pages, limit, func(client.Item) error { return nil })
+		found, err := readPages(ctx, store, w, "counted", pages, limit, func(model.Item) error { return nil })
 		paged <- outcome{found, err}
 		if err == nil {
 			cancelSingle()
@@ -70,7 +71,7 @@ func countKeys(
 // readPages is backup.Pages with a report of each page. did is the report's verb, such as "read".
 func readPages(
 	ctx context.Context, store paging.Store, w *connect.Work, did string, opts client.RangeOptions, limit uint64,
-	visit func(client.Item) error,
+	visit func(model.Item) error,
 ) (backup.Found, error) {
 	return backup.Pages(ctx, &reportingStore{store: store, work: w, did: did}, opts, limit, visit)
 }
@@ -84,7 +85,7 @@ type reportingStore struct {
 }
 
 // Range implements paging.Store.
-func (s *reportingStore) Range(ctx context.Context, opts client.RangeOptions) (client.RangeResult, error) {
+func (s *reportingStore) Range(ctx context.Context, opts client.RangeOptions) (model.RangeResult, error) {
 	page, err := s.store.Range(ctx, opts)
 	if len(page.Items) > 0 { // The renewals of a paging.Hold run concurrently. They are empty, and no progress.
 		s.keys += len(page.Items)

@@ -19,13 +19,13 @@ var emptyRange = paging.NoKeys(client.Linearizable)
 // delete, since only the store can tell whether it must be atomic, and the user may lack the right to read.
 func watchDelete(
 	ctx context.Context, store paging.Store, w *connect.Work, spans []model.Span,
-	remove func() (client.DeleteResult, error),
-) (client.DeleteResult, error) {
+	remove func() (model.DeleteResult, error),
+) (model.DeleteResult, error) {
 	brief, cancel := connect.Brief(ctx)
 	defer cancel()
 	before, err := store.Range(brief, emptyRange)
 	if errors.Is(err, context.DeadlineExceeded) { // A node that merely refuses the read may still accept the delete.
-		return client.DeleteResult{}, err
+		return model.DeleteResult{}, err
 	}
 	d := deletion{store: store, progress: w.Progress, started: time.Now(), rest: slices.Clone(spans)}
 	d.begin(before, err)
@@ -57,18 +57,18 @@ type deletion struct {
 	progress func(format string, args ...any)
 	started  time.Time
 	// began is the first revision that the command has learned, if known is true.
-	began client.Revision
+	began model.Revision
 	known bool
 	// rest is what the delete had not reached at the last probe, and deleted counts the keys before it.
 	rest    []model.Span
 	deleted int
 	// unreadable is true if the user may not read the keys. The evidence is then a revision above seen.
 	unreadable bool
-	seen       client.Revision
+	seen       model.Revision
 }
 
 // begin takes the outcome of a read of emptyRange as the point from which the delete is followed.
-func (d *deletion) begin(now client.RangeResult, err error) {
+func (d *deletion) begin(now model.RangeResult, err error) {
 	d.began = now.Revision
 	d.seen = now.Revision
 	d.known = err == nil

@@ -15,16 +15,16 @@ import (
 
 // busyStore gets a write before each read. Its key k is never deleted, and a read of it fails with err.
 type busyStore struct {
-	revision client.Revision
+	revision model.Revision
 	err      error
 }
 
-func (s *busyStore) Range(_ context.Context, opts client.RangeOptions) (client.RangeResult, error) {
+func (s *busyStore) Range(_ context.Context, opts client.RangeOptions) (model.RangeResult, error) {
 	s.revision++
 	if string(opts.From) != "k" {
-		return client.RangeResult{Revision: s.revision}, nil
+		return model.RangeResult{Revision: s.revision}, nil
 	}
-	return client.RangeResult{Revision: s.revision, Items: []client.Item{{Key: opts.From, CreateRevision: 1}}}, s.err
+	return model.RangeResult{Revision: s.revision, Items: []model.Item{{Key: opts.From, CreateRevision: 1}}}, s.err
 }
 
 func TestOtherWritesAreProgressOnlyAfterADenialAndForALimitedTime(t *testing.T) {
@@ -36,7 +36,7 @@ func TestOtherWritesAreProgressOnlyAfterADenialAndForALimitedTime(t *testing.T) 
 				rest:     []model.Span{{From: []byte("k"), To: []byte("l")}},
 				progress: func(format string, args ...any) { reports = append(reports, fmt.Sprintf(format, args...)) },
 			}
-			d.begin(client.RangeResult{}, client.ErrUnavailable)
+			d.begin(model.RangeResult{}, client.ErrUnavailable)
 			for range 3 {
 				d.probe(t.Context())
 			}

@@ -6,9 +6,9 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/output"
+	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
 const jobLinesHelp = `On a terminal, the output is a table with a header and each message's key, and --msgpack is the
@@ -38,7 +38,7 @@ func newJobLines(call *cli.Call, values valueFormat, header string) *jobLines {
 }
 
 // print prints fields, which are separated by tabs, and then the message.
-func (l *jobLines) print(fields string, m *client.Message) error {
+func (l *jobLines) print(fields string, m *model.Message) error {
 	body := l.values.onLine(m.Body)
 	if l.table == nil {
 		_, err := fmt.Fprintf(l.out, "%s\t%s\n", fields, body)

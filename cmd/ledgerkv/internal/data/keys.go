@@ -63,7 +63,7 @@ PowerShell adds.`,
 	}
 }
 
-func printRevision(call *cli.Call, out output.Format, revision client.Revision) error {
+func printRevision(call *cli.Call, out output.Format, revision model.Revision) error {
 	if out == output.JSON {
 		return output.WriteJSON(call.Out, map[string]uint64{"revision": uint64(revision)})
 	}
@@ -111,7 +111,7 @@ The read is linearizable by default: it sees every write that completed before i
 					return err
 				}
 				return conn.Read(ctx, call, func(ctx context.Context, c model.DB) error {
-					opts := client.GetOptions{Level: level, Revision: client.Revision(*revision)}
+					opts := client.GetOptions{Level: level, Revision: model.Revision(*revision)}
 					r, err := c.GetWith(ctx, []byte(call.Args[0]), opts)
 					if err != nil {
 						return fmt.Errorf("%s: %w", briefKey(call.Args[0]), err)
@@ -181,11 +181,11 @@ An empty KEY is an error, which guards against an unset shell variable. To delet
 func deleteMany(ctx context.Context, call *cli.Call, conn *connect.Flags, out output.Format, prefix []byte) error {
 	return conn.WithLengthyWork(ctx, call, func(ctx context.Context, c *client.Client, w *connect.Work) error {
 		spans := []model.Span{{From: prefix, To: model.PrefixEnd(prefix)}}
-		remove := func() (client.DeleteResult, error) { return c.DeletePrefix(ctx, prefix) }
+		remove := func() (model.DeleteResult, error) { return c.DeletePrefix(ctx, prefix) }
 		if prefix == nil {
 			others := consumerkeys.Others()
 			spans = others[:]
-			remove = func() (client.DeleteResult, error) { return consumerkeys.DeleteOthers(ctx, c) }
+			remove = func() (model.DeleteResult, error) { return consumerkeys.DeleteOthers(ctx, c) }
 		}
 		r, err := watchDelete(ctx, c, w, spans, remove)
 		if err != nil {
@@ -195,7 +195,7 @@ func deleteMany(ctx context.Context, call *cli.Call, conn *connect.Flags, out ou
 	})
 }
 
-func printDeleted(call *cli.Call, out output.Format, r client.DeleteResult) error {
+func printDeleted(call *cli.Call, out output.Format, r model.DeleteResult) error {
 	if out == output.JSON {
 		return output.WriteJSON(call.Out, map[string]uint64{"deleted": r.Deleted, "revision": uint64(r.Revision)})
 	}
@@ -234,7 +234,7 @@ If VALUE is -, the command reads the value from standard input.`,
 					return err
 				}
 				return conn.With(ctx, func(ctx context.Context, c *client.Client) error {
-					r, err := c.CompareAndSwap(ctx, []byte(call.Args[0]), client.Revision(*expected), value)
+					r, err := c.CompareAndSwap(ctx, []byte(call.Args[0]), model.Revision(*expected), value)
 					if err == nil {
 						err = printSwap(call, out, r)
 					}
@@ -251,7 +251,7 @@ If VALUE is -, the command reads the value from standard input.`,
 	}
 }
 
-func printSwap(call *cli.Call, out output.Format, r client.SwapResult) error {
+func printSwap(call *cli.Call, out output.Format, r model.SwapResult) error {
 	if out == output.JSON {
 		answer := struct {
 			Swapped  bool         `json:"swapped"`

@@ -16,6 +16,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/output"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/units"
 	"github.com/ledgerkv/ledgerkv/internal/base/text"
+	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
 // LeaseJSON is a lease as it is printed. Its id is a string, because many JSON parsers round
@@ -33,12 +34,12 @@ type keyJSON struct {
 	KeyBase64 *string `json:"key_base64,omitempty"`
 }
 
-func leaseArgument(arg string) (client.LeaseID, error) {
+func leaseArgument(arg string) (model.LeaseID, error) {
 	id, err := strconv.ParseUint(arg, 10, 64)
 	if err != nil || id == 0 {
 		return 0, cli.Misuse("expected the number of a lease, as \"lease grant\" prints it, found %q", arg)
 	}
-	return client.LeaseID(id), nil
+	return model.LeaseID(id), nil
 }
 
 func leaseGrantVerb() cli.Verb {
@@ -191,7 +192,7 @@ lease, and then its keys, one per line; you need the right to read or write each
 			conn.Define(flags, "kv")
 			out.Define(flags)
 			return func(ctx context.Context, call *cli.Call) error {
-				var id client.LeaseID
+				var id model.LeaseID
 				if len(call.Args) > 0 {
 					var err error
 					if id, err = leaseArgument(call.Args[0]); err != nil {
@@ -218,15 +219,15 @@ lease, and then its keys, one per line; you need the right to read or write each
 }
 
 // leasesOf returns one lease, or all of them if id is 0.
-func leasesOf(ctx context.Context, c *client.Client, id client.LeaseID) ([]client.LeaseStatus, error) {
+func leasesOf(ctx context.Context, c *client.Client, id model.LeaseID) ([]model.LeaseStatus, error) {
 	if id == 0 {
 		return c.Leases(ctx)
 	}
 	one, err := c.LeaseStatus(ctx, id)
-	return []client.LeaseStatus{one}, err
+	return []model.LeaseStatus{one}, err
 }
 
-func describeLeases(list []client.LeaseStatus) []LeaseJSON {
+func describeLeases(list []model.LeaseStatus) []LeaseJSON {
 	all := make([]LeaseJSON, len(list))
 	for i, l := range list {
 		all[i] = LeaseJSON{ID: fmt.Sprint(l.ID), TTL: l.TTL.String(), Left: l.Left.String()}
@@ -239,7 +240,7 @@ func describeLeases(list []client.LeaseStatus) []LeaseJSON {
 	return all
 }
 
-func printLeases(w io.Writer, list []client.LeaseStatus) error {
+func printLeases(w io.Writer, list []model.LeaseStatus) error {
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(t, "LEASE\tTTL\tLEFT")
 	for _, l := range list {
@@ -281,7 +282,7 @@ func (l *leaseFlags) options(
 	case ttl:
 		opts.Lease, err = c.Grant(ctx, l.ttl)
 	default:
-		opts.Lease = client.LeaseID(l.lease)
+		opts.Lease = model.LeaseID(l.lease)
 	}
 	return opts, err
 }

@@ -11,17 +11,18 @@ import (
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/connect"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/input"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/output"
+	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
 // ackFlag is the value of the flag --ack.
-type ackFlag client.Ack
+type ackFlag model.Ack
 
 // String returns the level's name.
-func (a *ackFlag) String() string { return client.Ack(*a).String() }
+func (a *ackFlag) String() string { return model.Ack(*a).String() }
 
 // Set parses a level's name.
 func (a *ackFlag) Set(s string) error {
-	for _, level := range []client.Ack{client.AckLeader, client.AckQuorum, client.AckAll} {
+	for _, level := range []model.Ack{model.AckLeader, model.AckQuorum, model.AckAll} {
 		if s == level.String() {
 			*a = ackFlag(level)
 			return nil
@@ -69,7 +70,7 @@ but prints "ack quorum" to show that only a majority confirmed.`,
 					return err
 				}
 				return conn.With(ctx, func(ctx context.Context, c *client.Client) error {
-					all, err := appendAll(ctx, c.Log(conn.Group), bodies, client.AppendOptions{Ack: client.Ack(ack)})
+					all, err := appendAll(ctx, c.Log(conn.Group), bodies, client.AppendOptions{Ack: model.Ack(ack)})
 					if err != nil {
 						return err
 					}
@@ -83,17 +84,17 @@ but prints "ack quorum" to show that only a majority confirmed.`,
 
 func appendAll(
 	ctx context.Context, log *client.Log, bodies [][]byte, opts client.AppendOptions,
-) ([]client.Appended, error) {
+) ([]model.Appended, error) {
 	if len(bodies) > 1 {
 		return log.AppendBatch(ctx, bodies, opts)
 	}
 	at, err := log.AppendWith(ctx, bodies[0], opts)
-	return []client.Appended{at}, err
+	return []model.Appended{at}, err
 }
 
 // printAppended prints the locations of entries. In JSON, several entries get one line each. The
 // text format includes the acknowledgement level if one was requested.
-func printAppended(call *cli.Call, out output.Format, all []client.Appended) error {
+func printAppended(call *cli.Call, out output.Format, all []model.Appended) error {
 	write := output.WriteJSON
 	if len(all) > 1 {
 		write = output.WriteJSONLine

@@ -16,6 +16,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/connect"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/output"
 	"github.com/ledgerkv/ledgerkv/internal/base/text"
+	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
 // RecordJSON is an entry of a log as it is printed.
@@ -29,7 +30,7 @@ type RecordJSON struct {
 	BodyBase64 *string `json:"body_base64,omitempty"`
 }
 
-func newRecordJSON(r client.Record) RecordJSON {
+func newRecordJSON(r model.Record) RecordJSON {
 	out := RecordJSON{
 		Index: uint64(r.Index), Term: r.Term, Kind: output.KindName(uint8(r.Kind)), Position: r.Position,
 		Time: r.Time.UTC().Format(time.RFC3339Nano),
@@ -39,12 +40,12 @@ func newRecordJSON(r client.Record) RecordJSON {
 }
 
 // parseIndex reads an index of 1 or more.
-func parseIndex(text string) (client.Index, error) {
+func parseIndex(text string) (model.Index, error) {
 	n, err := strconv.ParseUint(text, 10, 64)
 	if err != nil || n == 0 {
 		return 0, cli.Misuse("expected an index of 1 or more, found %q", text)
 	}
-	return client.Index(n), nil
+	return model.Index(n), nil
 }
 
 func logGetVerb() cli.Verb {
@@ -151,10 +152,10 @@ func (t *tail) run(ctx context.Context, call *cli.Call) error {
 }
 
 // bounds returns the first index to print, and the last index of the log.
-func (t *tail) bounds(ctx context.Context, c *client.Client) (first, last client.Index, err error) {
+func (t *tail) bounds(ctx context.Context, c *client.Client) (first, last model.Index, err error) {
 	if t.follow && t.from > 0 {
 		_, err := c.Members(ctx, t.conn.Group) // a Follower would retry a wrong endpoint forever
-		return client.Index(t.from), 0, err
+		return model.Index(t.from), 0, err
 	}
 	if !t.follow {
 		// Connect to all nodes meanwhile, so that Get and logEnds share one wait for those that are silent.
@@ -172,7 +173,7 @@ func (t *tail) bounds(ctx context.Context, c *client.Client) (first, last client
 		last, err = lastCommitted(ctx, c.Log(t.conn.Group), last)
 	}
 	if t.from > 0 {
-		return client.Index(t.from), last, err
+		return model.Index(t.from), last, err
 	}
 	first = max(first, 1)
 	if last > tailBefore {
@@ -184,9 +185,9 @@ func (t *tail) bounds(ctx context.Context, c *client.Client) (first, last client
 // lastCommitted returns the index of a log's last committed entry, given an index that is known to
 // exist. Everything acknowledged before the call is at or below the result. It uses an exponential
 // and then a binary search, so it terminates even while other clients append.
-func lastCommitted(ctx context.Context, log *client.Log, there client.Index) (client.Index, error) {
-	beyond := client.Index(math.MaxUint64)
-	for step := client.Index(1); there+1 < beyond; step *= 2 {
+func lastCommitted(ctx context.Context, log *client.Log, there model.Index) (model.Index, error) {
+	beyond := model.Index(math.MaxUint64)
+	for step := model.Index(1); there+1 < beyond; step *= 2 {
 		next := there + min(step, (beyond-there)/2)
 		switch _, err := log.Get(ctx, next); {
 		case errors.Is(err, client.ErrNoEntry):
@@ -201,7 +202,7 @@ func lastCommitted(ctx context.Context, log *client.Log, there client.Index) (cl
 }
 
 // logEnds returns a log's first index and its last committed one, as far as any node knows.
-func logEnds(ctx context.Context, c *client.Client, group string) (first, commit client.Index, err error) {
+func logEnds(ctx context.Context, c *client.Client, group string) (first, commit model.Index, err error) {
 	nodes, err := c.Status(ctx)
 	if err != nil {
 		return 0, 0, err
@@ -221,7 +222,7 @@ func logEnds(ctx context.Context, c *client.Client, group string) (first, commit
 }
 
 // print prints the entries from first on. Without --follow it stops at last.
-func (t *tail) print(ctx context.Context, call *cli.Call, c *client.Client, first, last client.Index) error {
+func (t *tail) print(ctx context.Context, call *cli.Call, c *client.Client, first, last model.Index) error {
 	if !t.follow && first > last {
 		return nil
 	}
@@ -232,7 +233,7 @@ func (t *tail) print(ctx context.Context, call *cli.Call, c *client.Client, firs
 		if err != nil {
 			return err
 		}
-		if t.allKinds || r.Kind == client.KindData {
+		if t.allKinds || r.Kind == model.KindData {
 			if err := t.line(call.Out, r); err != nil {
 				return err
 			}
@@ -245,7 +246,7 @@ func (t *tail) print(ctx context.Context, call *cli.Call, c *client.Client, firs
 }
 
 // next waits for the next entry. Without --follow the entry exists, so it must arrive within --timeout.
-func (t *tail) next(ctx context.Context, f *client.Follower) (client.Record, error) {
+func (t *tail) next(ctx context.Context, f *client.Follower) (model.Record, error) {
 	if !t.follow {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, t.conn.Timeout)
@@ -254,12 +255,12 @@ func (t *tail) next(ctx context.Context, f *client.Follower) (client.Record, err
 	return f.Next(ctx)
 }
 
-func (t *tail) line(w io.Writer, r client.Record) error {
+func (t *tail) line(w io.Writer, r model.Record) error {
 	if t.out == output.JSON {
 		return output.WriteJSONLine(w, newRecordJSON(r))
 	}
 	text := text.OnLine(r.Body)
-	if r.Kind != client.KindData {
+	if r.Kind != model.KindData {
 		text = "(" + output.KindName(uint8(r.Kind)) + ")"
 	}
 	_, err := fmt.Fprintf(w, "%d\t%s\n", r.Index, text)

@@ -73,7 +73,7 @@ func (s *selection) run(ctx context.Context, call *cli.Call) error {
 	}
 	opts := client.RangeOptions{
 		From: []byte(s.from), To: []byte(s.to), Reverse: s.reverse, KeysOnly: s.keysOnly,
-		CountOnly: s.countOnly, Revision: client.Revision(*s.revision), Level: level,
+		CountOnly: s.countOnly, Revision: model.Revision(*s.revision), Level: level,
 	}
 	if len(call.Args) == 1 {
 		if s.from != "" || s.to != "" {
@@ -125,7 +125,7 @@ func (s *selection) print(
 ) error {
 	w := bufio.NewWriter(call.Out)
 	list := jsonRange{w: w, values: s.values}
-	all, err := readPages(ctx, c, work, "read", opts, s.limit, func(item client.Item) error {
+	all, err := readPages(ctx, c, work, "read", opts, s.limit, func(item model.Item) error {
 		if s.out == output.JSON {
 			return list.add(item, !s.keysOnly)
 		}
@@ -150,7 +150,7 @@ type jsonRange struct {
 	begun  bool
 }
 
-func (r *jsonRange) add(item client.Item, withValue bool) error {
+func (r *jsonRange) add(item model.Item, withValue bool) error {
 	r.held = append(r.held, r.values.item(item, withValue))
 	r.bytes += len(item.Key) + len(item.Value) + kvlimit.ItemOverheadBytes
 	if r.bytes <= heldBytes {
@@ -179,7 +179,7 @@ func (r *jsonRange) end(all backup.Found) error {
 	return err
 }
 
-func (s *selection) line(w *bufio.Writer, item client.Item) error {
+func (s *selection) line(w *bufio.Writer, item model.Item) error {
 	if s.keysOnly {
 		_, err := fmt.Fprintln(w, text.OnLine(item.Key))
 		return err

@@ -8,8 +8,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/internal/api/backup"
+	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
 func TestALargeRangeIsPrintedAsItArrives(t *testing.T) {
@@ -17,7 +17,7 @@ func TestALargeRangeIsPrintedAsItArrives(t *testing.T) {
 	r := jsonRange{w: bufio.NewWriter(&out)}
 	want := RangeJSON{Found: backup.Found{Revision: 7, Count: 3, More: true}}
 	for i, size := range []int{1, heldBytes, 1} {
-		item := client.Item{Key: []byte{'a' + byte(i)}, Value: bytes.Repeat([]byte("x"), size)}
+		item := model.Item{Key: []byte{'a' + byte(i)}, Value: bytes.Repeat([]byte("x"), size)}
 		require.NoError(t, r.add(item, true))
 		want.Items = append(want.Items, r.values.item(item, true))
 	}

@@ -12,10 +12,11 @@ import (
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/connect"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/input"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/output"
+	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
 // headersFlag is the value of the flag --header, which may be repeated.
-type headersFlag []client.Header
+type headersFlag []model.Header
 
 // String returns the headers as they were set.
 func (h *headersFlag) String() string {
@@ -32,7 +33,7 @@ func (h *headersFlag) Set(s string) error {
 	if !found || name == "" {
 		return errors.New("expected NAME=VALUE")
 	}
-	*h = append(*h, client.Header{Name: name, Value: value})
+	*h = append(*h, model.Header{Name: name, Value: value})
 	return nil
 }
 
@@ -74,10 +75,10 @@ func (a *streamAppend) run(ctx context.Context, call *cli.Call) error {
 	if err != nil {
 		return err
 	}
-	var ops []client.Op
+	var ops []model.Op
 	for _, body := range bodies {
-		message := client.Message{Key: []byte(a.key), Headers: a.headers, Body: body}
-		ops = append(ops, client.AppendMessage(call.Args[0], message))
+		message := model.Message{Key: []byte(a.key), Headers: a.headers, Body: body}
+		ops = append(ops, model.AppendMessage(call.Args[0], message))
 	}
 	return a.conn.With(ctx, func(ctx context.Context, c *client.Client) error {
 		result, err := c.Txn(ctx, client.Do(ops...))
@@ -88,8 +89,8 @@ func (a *streamAppend) run(ctx context.Context, call *cli.Call) error {
 		for _, r := range result.Results {
 			if a.out == output.JSON {
 				err = output.WriteJSONLine(call.Out, struct {
-					Offset   uint64          `json:"offset"`
-					Revision client.Revision `json:"revision"`
+					Offset   uint64         `json:"offset"`
+					Revision model.Revision `json:"revision"`
 				}{r.Offset, result.Revision})
 			} else {
 				_, err = fmt.Fprintf(call.Out, "offset %d, revision %d\n", r.Offset, result.Revision)

@@ -26,12 +26,12 @@ type retentionJSON struct {
 	RemoveConsumed bool    `json:"remove_consumed,omitempty"`
 }
 
-func newRetentionJSON(r client.Retention) retentionJSON {
+func newRetentionJSON(r model.Retention) retentionJSON {
 	return retentionJSON{r.KeepFor.Seconds(), r.KeepBytes, r.RemoveConsumed}
 }
 
 // describeRetention returns a retention as text.
-func describeRetention(r client.Retention) string {
+func describeRetention(r model.Retention) string {
 	var limits []string
 	if r.KeepFor > 0 {
 		limits = append(limits, r.KeepFor.String())
@@ -48,7 +48,7 @@ func describeRetention(r client.Retention) string {
 	return strings.Join(limits, " or ")
 }
 
-// StreamJSON is a client.StreamInfo as it is printed.
+// StreamJSON is a model.StreamInfo as it is printed.
 type StreamJSON struct {
 	Name       string        `json:"name"`
 	Generation uint64        `json:"generation"`
@@ -59,11 +59,11 @@ type StreamJSON struct {
 	Retention  retentionJSON `json:"retention"`
 }
 
-func newStreamJSON(s client.StreamInfo) StreamJSON {
+func newStreamJSON(s model.StreamInfo) StreamJSON {
 	return StreamJSON{s.Name, s.Generation, s.First, s.Next, s.Next - s.First, s.Bytes, newRetentionJSON(s.Retention)}
 }
 
-func printStreams(w io.Writer, streams ...client.StreamInfo) error {
+func printStreams(w io.Writer, streams ...model.StreamInfo) error {
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(t, "STREAM\tFIRST\tNEXT\tMESSAGES\tSIZE\tRETENTION")
 	for _, s := range streams {
@@ -153,8 +153,8 @@ column NEXT. You need read access to all keys that begin with PREFIX.` + connect
 }
 
 func listStreams(ctx context.Context, call *cli.Call, c *client.Client, w *connect.Work, out output.Format) error {
-	var all []client.StreamInfo
-	for opts := (client.StreamListOptions{Prefix: optionalArgument(call)}); ; opts.After = all[len(all)-1].Name {
+	var all []model.StreamInfo
+	for opts := (model.StreamListOptions{Prefix: optionalArgument(call)}); ; opts.After = all[len(all)-1].Name {
 		list, err := c.Streams(ctx, opts)
 		if err != nil {
 			return err
@@ -244,7 +244,7 @@ stream's consumers are not deleted. A later append creates a new stream that sta
 Deleting a missing stream is not an error.`,
 		Examples: [][2]string{{"@ stream delete orders", "delete a stream"}},
 		Define: storeCommand(func(ctx context.Context, call *cli.Call, c *client.Client, out output.Format) error {
-			r, err := c.Txn(ctx, client.Do(client.DeleteStream(call.Args[0])))
+			r, err := c.Txn(ctx, client.Do(model.DeleteStream(call.Args[0])))
 			switch {
 			case err != nil:
 				return err
@@ -313,7 +313,7 @@ func (s *streamRetention) run(ctx context.Context, call *cli.Call) error {
 	case limited && s.unlimited:
 		return cli.Misuse("expected --unlimited or a limit, found both")
 	}
-	r := client.Retention{
+	r := model.Retention{
 		KeepFor: time.Duration(s.keepFor), KeepBytes: uint64(s.keepBytes), RemoveConsumed: s.removeConsumed,
 	}
 	return s.conn.With(ctx, func(ctx context.Context, c *client.Client) (err error) {
@@ -321,7 +321,7 @@ func (s *streamRetention) run(ctx context.Context, call *cli.Call) error {
 		case !limited && !s.unlimited:
 			r, err = retentionOf(ctx, c, name)
 		case s.ofDefault:
-			_, err = c.Txn(ctx, client.Do(client.SetDefaultRetention(r)))
+			_, err = c.Txn(ctx, client.Do(model.SetDefaultRetention(r)))
 		default:
 			err = c.Stream(name).SetRetention(ctx, r)
 		}
@@ -337,9 +337,9 @@ func (s *streamRetention) run(ctx context.Context, call *cli.Call) error {
 }
 
 // retentionOf returns the retention of a stream, or the default if name is empty.
-func retentionOf(ctx context.Context, c *client.Client, name string) (client.Retention, error) {
+func retentionOf(ctx context.Context, c *client.Client, name string) (model.Retention, error) {
 	if name == "" {
-		list, err := c.Streams(ctx, client.StreamListOptions{Limit: 1})
+		list, err := c.Streams(ctx, model.StreamListOptions{Limit: 1})
 		return list.DefaultRetention, err
 	}
 	info, err := c.Stream(name).Info(ctx)

@@ -18,12 +18,13 @@ import (
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/output"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/units"
 	"github.com/ledgerkv/ledgerkv/internal/base/text"
+	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
 // MessageJSON is a message as -o json prints it. With --msgpack, Decoded replaces the body.
 type MessageJSON struct {
 	Offset     uint64          `json:"offset"`
-	Revision   client.Revision `json:"revision"`
+	Revision   model.Revision  `json:"revision"`
 	Time       time.Time       `json:"time"`
 	Key        *string         `json:"key,omitempty"`
 	KeyBase64  *string         `json:"key_base64,omitempty"`
@@ -40,7 +41,7 @@ type headerJSON struct {
 	ValueBase64 *string `json:"value_base64,omitempty"`
 }
 
-func newMessageJSON(m *client.Message, values valueFormat) MessageJSON {
+func newMessageJSON(m *model.Message, values valueFormat) MessageJSON {
 	out := MessageJSON{Offset: m.Offset, Revision: m.Revision, Time: m.Time.UTC(), Decoded: values.decode(m.Body)}
 	if len(m.Key) > 0 {
 		out.Key, out.KeyBase64 = text.OrBase64(m.Key)
@@ -154,8 +155,8 @@ func (t *streamTail) run(ctx context.Context, call *cli.Call) error {
 const tailWait = 30 * time.Second
 
 // bounds returns the options of the first read, and the offset before which to stop.
-func (t *streamTail) bounds(call *cli.Call, info client.StreamInfo) (opts client.StreamReadOptions, end uint64) {
-	opts = client.StreamReadOptions{Offset: t.from, Time: t.since.at, Generation: info.Generation}
+func (t *streamTail) bounds(call *cli.Call, info model.StreamInfo) (opts model.StreamReadOptions, end uint64) {
+	opts = model.StreamReadOptions{Offset: t.from, Time: t.since.at, Generation: info.Generation}
 	if !call.AnyGiven("from", "since") {
 		opts.SkipRemoved = true
 		if !t.all {
@@ -171,7 +172,7 @@ func (t *streamTail) bounds(call *cli.Call, info client.StreamInfo) (opts client
 
 // print prints the messages before end. With --follow it keeps retrying through any outage.
 func (t *streamTail) print(
-	ctx context.Context, out io.Writer, stream *client.Stream, opts client.StreamReadOptions, end uint64,
+	ctx context.Context, out io.Writer, stream *model.Stream, opts model.StreamReadOptions, end uint64,
 ) error {
 	w := bufio.NewWriter(out)
 	for left := cmp.Or(t.count, math.MaxUint64); left > 0 && opts.Offset < end; {
@@ -201,7 +202,7 @@ func (t *streamTail) print(
 	return nil
 }
 
-func (t *streamTail) line(w io.Writer, m *client.Message) error {
+func (t *streamTail) line(w io.Writer, m *model.Message) error {
 	if t.out == output.JSON {
 		return output.WriteJSONLine(w, newMessageJSON(m, t.values))
 	}

@@ -140,7 +140,7 @@ type txnJSON struct {
 	Results   []opJSON `json:"results"`
 }
 
-func newTxnJSON(r *client.TxnResult) *txnJSON {
+func newTxnJSON(r *model.TxnResult) *txnJSON {
 	out := &txnJSON{r.Succeeded, uint64(r.Revision), []opJSON{}}
 	for i := range r.Results {
 		out.Results = append(out.Results, newOpJSON(&r.Results[i]))
@@ -148,14 +148,14 @@ func newTxnJSON(r *client.TxnResult) *txnJSON {
 	return out
 }
 
-func printTxn(call *cli.Call, out output.Format, r client.TxnResult) error {
+func printTxn(call *cli.Call, out output.Format, r model.TxnResult) error {
 	if out == output.Text {
 		return printTxnText(call.Out, &r)
 	}
 	return output.WriteJSON(call.Out, newTxnJSON(&r))
 }
 
-func newOpJSON(r *client.OpResult) opJSON {
+func newOpJSON(r *model.OpResult) opJSON {
 	out := opJSON{Op: r.Kind.String()}
 	switch r.Kind {
 	case model.OpGet:
@@ -181,20 +181,20 @@ func newOpJSON(r *client.OpResult) opJSON {
 	return out
 }
 
-func printTxnText(w io.Writer, r *client.TxnResult) error {
+func printTxnText(w io.Writer, r *model.TxnResult) error {
 	_, err := fmt.Fprintf(w, "%s, revision %d\n", branchOf(r), r.Revision)
 	return errors.Join(err, printOps(w, r))
 }
 
 // branchOf names the branch that was carried out.
-func branchOf(r *client.TxnResult) string {
+func branchOf(r *model.TxnResult) string {
 	if r.Succeeded {
 		return "then"
 	}
 	return "else"
 }
 
-func printOps(w io.Writer, r *client.TxnResult) (err error) {
+func printOps(w io.Writer, r *model.TxnResult) (err error) {
 	for i := range r.Results {
 		if err != nil {
 			return err
@@ -204,7 +204,7 @@ func printOps(w io.Writer, r *client.TxnResult) (err error) {
 	return err
 }
 
-func printOp(w io.Writer, r *client.OpResult) error {
+func printOp(w io.Writer, r *model.OpResult) error {
 	var err error
 	switch r.Kind {
 	case model.OpPut:

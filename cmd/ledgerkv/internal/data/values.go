@@ -6,11 +6,11 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/output"
 	"github.com/ledgerkv/ledgerkv/internal/api/backup"
 	"github.com/ledgerkv/ledgerkv/internal/base/msgpackscan"
 	"github.com/ledgerkv/ledgerkv/internal/base/text"
+	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
 // valueFormat is the flag --msgpack.
@@ -55,7 +55,7 @@ func (f valueFormat) onLine(value []byte) string {
 	return text.OnLine(value)
 }
 
-func (f valueFormat) item(item client.Item, withValue bool) itemJSON {
+func (f valueFormat) item(item model.Item, withValue bool) itemJSON {
 	var decoded []byte
 	if withValue {
 		decoded = f.decode(item.Value)
@@ -72,7 +72,7 @@ func (f valueFormat) writeJSON(w io.Writer, v any) error {
 }
 
 // printGet prints the result of a get. With --msgpack, any other value is an error.
-func (f valueFormat) printGet(w io.Writer, out output.Format, r client.GetResult) error {
+func (f valueFormat) printGet(w io.Writer, out output.Format, r model.GetResult) error {
 	var decoded []byte
 	if f.msgpack {
 		var err error

@@ -10,7 +10,9 @@ import (
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/connect"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/output"
+	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/internal/base/text"
+	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
 // eventJSON is a change of a key as it is printed.
@@ -49,11 +51,11 @@ Before watching, the command reads the store's current revision. That read requi
 			out.Define(flags)
 			from := flags.Uint64("from", 0, "start at this `revision` (default the store's next revision)")
 			return func(ctx context.Context, call *cli.Call) error {
-				opts := client.WatchOptions{Revision: client.Revision(*from)}
+				opts := client.WatchOptions{Revision: model.Revision(*from)}
 				if len(call.Args) == 1 {
 					opts.Prefix = []byte(call.Args[0])
 				}
-				if err := opts.Validate(); err != nil {
+				if err := kvop.ValidateWatch(opts); err != nil {
 					return err
 				}
 				err := watchKeys(ctx, call, conn, out, values, opts)
@@ -105,7 +107,7 @@ func watchKeys(
 	return nil
 }
 
-func printEvent(w *bufio.Writer, out output.Format, values valueFormat, e client.Event) error {
+func printEvent(w *bufio.Writer, out output.Format, values valueFormat, e model.Event) error {
 	kind := "put"
 	if e.Deleted {
 		kind = "delete"

@@ -10,6 +10,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
+	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/internal/api/limits/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/base/text"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -159,11 +160,11 @@ func suggestion(word string, candidates ...string) string {
 
 var (
 	targets = map[string]model.Target{
-		"version": model.TargetVersion, "create": model.TargetCreate, "mod": model.TargetMod,
-		"value": model.TargetValue, "lease": model.TargetLease, "count": model.TargetCount,
-		"offset": model.TargetNextOffset, "generation": model.TargetGeneration,
+		"version": kvop.TargetVersion, "create": kvop.TargetCreate, "mod": kvop.TargetMod,
+		"value": kvop.TargetValue, "lease": kvop.TargetLease, "count": kvop.TargetCount,
+		"offset": kvop.TargetNextOffset, "generation": kvop.TargetGeneration,
 	}
-	signs = map[string]model.Operator{"=": model.Equal, "!=": model.NotEqual, "<": model.Less, ">": model.Greater}
+	signs = map[string]model.Operator{"=": kvop.Equal, "!=": kvop.NotEqual, "<": kvop.Less, ">": kvop.Greater}
 )
 
 // condition reads what follows "if": TARGET KEY SIGN OPERAND, or --prefix PREFIX in place of KEY.
@@ -188,7 +189,7 @@ func condition(w []word) (model.Compare, error) {
 		return model.Compare{}, fmt.Errorf("expected =, !=, < or > after the key, found %q", w[2].text)
 	}
 	c := model.Compare{Target: target, Operator: sign, Key: []byte(w[1].text)}
-	if target == model.TargetValue {
+	if target == kvop.TargetValue {
 		c.Value = []byte(w[3].text)
 		return c, nil
 	}

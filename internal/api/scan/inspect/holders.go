@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/api/scan/lockqueue"
 	"github.com/ledgerkv/ledgerkv/internal/api/session"
@@ -100,7 +101,7 @@ func Joins(txn *model.Txn) model.LeaseID {
 		return 0
 	}
 	c, put := &txn.Compares[0], &txn.Success[0]
-	if c.Target != model.TargetCreate || c.Operator != model.Equal || c.Number != 0 || !bytes.Equal(c.Key, put.Key) {
+	if c.Target != kvop.TargetCreate || c.Operator != kvop.Equal || c.Number != 0 || !bytes.Equal(c.Key, put.Key) {
 		return 0
 	}
 	if _, ok := lockqueue.Of(&model.Item{Key: put.Key, Lease: put.Lease}); !ok {

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -137,7 +138,7 @@ func (q *Queue) Begin(caller string, ticket Ticket, t *model.Txn, exists func(ke
 func (q *Queue) appendKeys(keys []uint64, t *model.Txn) []uint64 {
 	ops := t.Success
 	for i := 0; i < len(t.Compares) && !t.Compares[i].Interval && len(keys) < maxKeys; i++ {
-		if t.Compares[i].Target == model.TargetLease { // Puts that compare only this don't conflict.
+		if t.Compares[i].Target == kvop.TargetLease { // Puts that compare only this don't conflict.
 			continue
 		}
 		key := t.Compares[i].Key

@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"sort"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -43,7 +44,7 @@ type rangeLine struct {
 func changesOf(t *model.Txn, exists func(key []byte) bool) (changes []change) {
 	for i, written := 0, 0; i < len(t.Compares) && written < maxRanges; i++ {
 		c := &t.Compares[i]
-		if c.Target != model.TargetCount || c.Operator != model.Equal {
+		if c.Target != kvop.TargetCount || c.Operator != kvop.Equal {
 			continue
 		}
 		ops := writesIn(t.Success, c.Key, c.To)
@@ -51,7 +52,7 @@ func changesOf(t *model.Txn, exists func(key []byte) bool) (changes []change) {
 			continue
 		}
 		written++
-		scanned := i > 0 && t.Compares[i-1].Interval && t.Compares[i-1].Target == model.TargetMod
+		scanned := i > 0 && t.Compares[i-1].Interval && t.Compares[i-1].Target == kvop.TargetMod
 		if scanned {
 			changes = append(changes, change{from: c.Key, to: c.To, key: ops[0].Key})
 		} else if key, ok := changesCount(ops, exists); ok {

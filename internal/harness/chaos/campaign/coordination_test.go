@@ -6,14 +6,14 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/internal/harness/chaos/history"
+	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
-func batchOf(upTo client.Revision, revisions ...client.Revision) client.WatchBatch {
-	b := client.WatchBatch{Revision: upTo}
+func batchOf(upTo model.Revision, revisions ...model.Revision) model.WatchBatch {
+	b := model.WatchBatch{Revision: upTo}
 	for _, r := range revisions {
-		b.Events = append(b.Events, client.Event{Item: client.Item{Key: []byte("g/k"), Value: []byte{byte(r)}, ModRevision: r}})
+		b.Events = append(b.Events, model.Event{Item: model.Item{Key: []byte("g/k"), Value: []byte{byte(r)}, ModRevision: r}})
 	}
 	return b
 }
@@ -22,18 +22,18 @@ func batchOf(upTo client.Revision, revisions ...client.Revision) client.WatchBat
 func TestWatchersBite(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
-		batches []client.WatchBatch
+		batches []model.WatchBatch
 		some    bool // it watches some keys, and another one all
 		want    string
 	}{
-		"all is well":             {batches: []client.WatchBatch{batchOf(0), batchOf(2, 1, 1, 2), batchOf(2), batchOf(3, 3)}},
-		"a gap":                   {batches: []client.WatchBatch{batchOf(3, 1, 3)}, want: "gets revision 3 in a batch up to 3; expected 2"},
-		"twice":                   {batches: []client.WatchBatch{batchOf(1, 1), batchOf(2, 1, 2)}, want: "gets revision 1 in a batch up to 2; expected 2"},
-		"half a revision":         {batches: []client.WatchBatch{batchOf(1, 1), batchOf(1, 1)}, want: "gets revision 1 in a batch up to 1; expected 2"},
-		"progress too early":      {batches: []client.WatchBatch{batchOf(1, 1), batchOf(2)}, want: "everything up to revision 2, and has nothing of 2"},
-		"some keys, well":         {some: true, batches: []client.WatchBatch{batchOf(1, 1), batchOf(3, 2, 3)}},
-		"some keys, a gap":        {some: true, batches: []client.WatchBatch{batchOf(1, 1), batchOf(3, 3)}, want: "gets [] of revision 2"},
-		"some keys, out of order": {some: true, batches: []client.WatchBatch{batchOf(3, 1, 3, 2)}, want: "gets revision 2 in a batch up to 3; expected 4"},
+		"all is well":             {batches: []model.WatchBatch{batchOf(0), batchOf(2, 1, 1, 2), batchOf(2), batchOf(3, 3)}},
+		"a gap":                   {batches: []model.WatchBatch{batchOf(3, 1, 3)}, want: "gets revision 3 in a batch up to 3; expected 2"},
+		"twice":                   {batches: []model.WatchBatch{batchOf(1, 1), batchOf(2, 1, 2)}, want: "gets revision 1 in a batch up to 2; expected 2"},
+		"half a revision":         {batches: []model.WatchBatch{batchOf(1, 1), batchOf(1, 1)}, want: "gets revision 1 in a batch up to 1; expected 2"},
+		"progress too early":      {batches: []model.WatchBatch{batchOf(1, 1), batchOf(2)}, want: "everything up to revision 2, and has nothing of 2"},
+		"some keys, well":         {some: true, batches: []model.WatchBatch{batchOf(1, 1), batchOf(3, 2, 3)}},
+		"some keys, a gap":        {some: true, batches: []model.WatchBatch{batchOf(1, 1), batchOf(3, 3)}, want: "gets [] of revision 2"},
+		"some keys, out of order": {some: true, batches: []model.WatchBatch{batchOf(3, 1, 3, 2)}, want: "gets revision 2 in a batch up to 3; expected 4"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			x := &watchers{workload: &workload{tally: newTally()}, changes: map[uint64][]history.Item{}}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/internal/harness/chaos/process"
+	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
 // follower is a node that doesn't lead the store.
@@ -84,9 +85,9 @@ func TestDamagedNodeIsReplaced(t *testing.T) {
 	leader, err := c.Leader(ctx, storeGroup)
 	require.NoError(t, err)
 	for {
-		want, err := c.Client.HashAt(ctx, leader.Client, client.Latest)
+		want, err := c.Client.HashAt(ctx, leader.Client, model.Latest)
 		require.NoError(t, err)
-		got, err := c.Client.HashAt(ctx, fresh.Client, client.Latest)
+		got, err := c.Client.HashAt(ctx, fresh.Client, model.Latest)
 		require.NoError(t, err)
 		if got.Applied == want.Applied {
 			require.Equal(t, want, got)

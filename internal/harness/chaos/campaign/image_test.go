@@ -19,6 +19,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/internal/harness/chaos/process"
+	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
 var (
@@ -75,7 +76,7 @@ func TestImageReturn(t *testing.T) {
 
 			w.Stop()
 			require.NoError(t, c.Converged(ctx))
-			require.NoError(t, w.Check(ctx, c, func() client.Index { return firstOf(t, ctx, c, logGroup) }))
+			require.NoError(t, w.Check(ctx, c, func() model.Index { return firstOf(t, ctx, c, logGroup) }))
 			require.NoError(t, c.StopAll())
 			_, err := c.SameLedgers()
 			require.NoError(t, err)
@@ -104,7 +105,9 @@ func pause(ctx context.Context, d time.Duration) {
 
 // missLog kills a node that leads neither group, and returns once the others hold no entry of
 // either log any more that the node has. ends are the last entries of its logs.
-func missLog(t *testing.T, ctx context.Context, c *process.Cluster) (victim *process.Node, ends map[string]client.Index) {
+func missLog(
+	t *testing.T, ctx context.Context, c *process.Cluster,
+) (victim *process.Node, ends map[string]model.Index) {
 	t.Helper()
 	leads := map[*process.Node]bool{}
 	for _, group := range []string{storeGroup, logGroup} {
@@ -118,13 +121,13 @@ func missLog(t *testing.T, ctx context.Context, c *process.Cluster) (victim *pro
 		}
 	}
 	require.NoError(t, victim.Kill())
-	ends = map[string]client.Index{}
+	ends = map[string]model.Index{}
 	inspections, err := victim.Inspect()
 	require.NoError(t, err)
 	for group, in := range inspections {
 		d, err := in.DigestAt(0)
 		require.NoError(t, err)
-		ends[process.Groups[group]] = client.Index(d.Last.Index)
+		ends[process.Groups[group]] = model.Index(d.Last.Index)
 	}
 	require.NoError(t, c.Await(ctx, fmt.Sprintf("the logs to be trimmed past %v", ends), func(nodes []client.NodeStatus) bool {
 		past := 0
@@ -142,7 +145,9 @@ func missLog(t *testing.T, ctx context.Context, c *process.Cluster) (victim *pro
 
 // awaitReturn waits until both logs of a node begin above where they ended, and the node has all
 // that is committed.
-func awaitReturn(t *testing.T, ctx context.Context, c *process.Cluster, victim *process.Node, ends map[string]client.Index) {
+func awaitReturn(
+	t *testing.T, ctx context.Context, c *process.Cluster, victim *process.Node, ends map[string]model.Index,
+) {
 	t.Helper()
 	require.NoError(t, c.Await(ctx, fmt.Sprintf("%s to return with logs that begin above %v",
 		victim.ID, ends), func(nodes []client.NodeStatus) bool {
@@ -159,11 +164,11 @@ func awaitReturn(t *testing.T, ctx context.Context, c *process.Cluster, victim *
 }
 
 // wayBack says how far the installation of a snapshot had got when a node was killed.
-func wayBack(t *testing.T, victim *process.Node, ends map[string]client.Index) string {
+func wayBack(t *testing.T, victim *process.Node, ends map[string]model.Index) string {
 	t.Helper()
 	inspections, err := victim.Inspect()
 	require.NoError(t, err)
-	if base := inspections[0].Base.ID; client.Index(base.Index) > ends[storeGroup] {
+	if base := inspections[0].Base.ID; model.Index(base.Index) > ends[storeGroup] {
 		return fmt.Sprintf("the store begins at the image's end, %v", base)
 	}
 	if len(images(t, victim, ".part")) > 0 {
@@ -182,7 +187,7 @@ func images(t *testing.T, p *process.Node, ending string) []string {
 }
 
 // firstOf is the first entry of a group's log that all nodes have.
-func firstOf(t *testing.T, ctx context.Context, c *process.Cluster, group string) (first client.Index) {
+func firstOf(t *testing.T, ctx context.Context, c *process.Cluster, group string) (first model.Index) {
 	t.Helper()
 	nodes, err := c.Client.Status(ctx)
 	require.NoError(t, err)

@@ -17,6 +17,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/internal/harness/chaos/process"
 	"github.com/ledgerkv/ledgerkv/internal/harness/testproc"
+	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
 var (
@@ -98,7 +99,7 @@ func TestKillLeader(t *testing.T) {
 			require.NoError(t, w.Await(ctx, 50))
 			w.Stop()
 			require.NoError(t, c.Converged(ctx))
-			require.NoError(t, w.Check(ctx, c, func() client.Index { return 1 }))
+			require.NoError(t, w.Check(ctx, c, func() model.Index { return 1 }))
 			require.NoError(t, c.StopAll())
 			_, err := c.SameLedgers()
 			require.NoError(t, err)

@@ -54,7 +54,7 @@ type holder struct {
 	clock  *leaseClock
 	key    []byte
 	ttl    time.Duration
-	lease  client.LeaseID
+	lease  model.LeaseID
 	// promised is the earliest time at which the lease may expire: its TTL, counted from before the
 	// last successful grant or renewal.
 	promised time.Duration

@@ -10,19 +10,20 @@ import (
 	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/internal/harness/chaos/history"
 	"github.com/ledgerkv/ledgerkv/internal/harness/chaos/process"
+	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
 // follow reads the log as it grows until the run ends. A restless reader restarts now and then, at
 // an entry that it has already read.
 func (w *workload) follow(c *client.Client, id int, restless bool) {
-	next := client.Index(1)
+	next := model.Index(1)
 	for w.ctx.Err() == nil {
 		runs := -1
 		if restless {
 			runs = 200 + rand.IntN(400)
-			next -= client.Index(rand.Uint64N(min(uint64(next), 100)))
+			next -= model.Index(rand.Uint64N(min(uint64(next), 100)))
 		}
-		next = w.read(w.ctx, c, id, next, func(client.Index) bool {
+		next = w.read(w.ctx, c, id, next, func(model.Index) bool {
 			runs--
 			return runs == 0
 		})
@@ -32,8 +33,8 @@ func (w *workload) follow(c *client.Client, id int, restless bool) {
 // read runs one reader from an index on, until enough returns true, ctx is done, or the log was
 // trimmed past it. It returns the index at which the next reader should start.
 func (w *workload) read(
-	ctx context.Context, c *client.Client, id int, from client.Index, enough func(client.Index) bool,
-) (next client.Index) {
+	ctx context.Context, c *client.Client, id int, from model.Index, enough func(model.Index) bool,
+) (next model.Index) {
 	reader := int(w.readers.Add(1))
 	follower := c.Log(process.LogGroup).Follow(client.FollowOptions{From: from, AllKinds: true})
 	defer func() { follower.Close() }()
@@ -75,7 +76,7 @@ func (w *workload) read(
 // readAll reads the whole store and log after all writes have ended, and records the reads in the
 // history. It returns the store's revision.
 func (w *workload) readAll(
-	ctx context.Context, c *client.Client, id int, last client.Index,
+	ctx context.Context, c *client.Client, id int, last model.Index,
 ) (revision uint64, err error) {
 	op := history.Op{Client: id, Kind: history.Range, Prefix: generations, Outcome: history.OK, Call: w.rec.Now()}
 	opts := client.RangeOptions{MaxBytes: 4 << 20}
@@ -94,11 +95,11 @@ func (w *workload) readAll(
 	op.Return = w.rec.Now()
 	w.rec.Add(op)
 	w.tally.count(&op)
-	for next, end := client.Index(1), false; !end; {
+	for next, end := model.Index(1), false; !end; {
 		if ctx.Err() != nil {
 			return 0, fmt.Errorf("reading the log at the end: at %d of %d: %w", next, last, ctx.Err())
 		}
-		next = w.read(ctx, c, id, next, func(at client.Index) bool {
+		next = w.read(ctx, c, id, next, func(at model.Index) bool {
 			end = at >= last
 			return end
 		})

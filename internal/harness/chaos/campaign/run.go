@@ -14,6 +14,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/harness/chaos/process"
 	"github.com/ledgerkv/ledgerkv/internal/harness/chaos/proxy"
 	"github.com/ledgerkv/ledgerkv/internal/harness/testproc"
+	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
 // smallDisk is the node with the small disk, where one can be mounted.
@@ -343,7 +344,7 @@ func (w *world) converge(ctx context.Context) (compared map[string]int, others m
 	if err != nil {
 		return nil, nil, err
 	}
-	var last client.Index
+	var last model.Index
 	for _, n := range nodes {
 		for _, g := range n.Groups {
 			if g.Name == process.LogGroup {

@@ -11,6 +11,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/internal/harness/chaos/history"
 	"github.com/ledgerkv/ledgerkv/internal/harness/chaos/process"
+	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
 // session is a client that does one operation after the other.
@@ -157,7 +158,7 @@ func (w *workload) lookUp(ctx context.Context, op *history.Op, c *client.Client,
 }
 
 // itemOf converts an item for the history.
-func itemOf(i client.Item) history.Item {
+func itemOf(i model.Item) history.Item {
 	return history.Item{
 		Key:     string(i.Key),
 		Value:   short(string(i.Value)),
@@ -186,7 +187,7 @@ func (s *session) swap(ctx context.Context, op *history.Op) {
 	value := s.value("c")
 	op.Kind, op.Value = history.Swap, short(value)
 	s.expect(op)
-	result, err := s.client.CompareAndSwap(ctx, []byte(op.Key), client.Revision(op.Expected), []byte(value))
+	result, err := s.client.CompareAndSwap(ctx, []byte(op.Key), model.Revision(op.Expected), []byte(value))
 	if !s.end(op, err) {
 		return
 	}
@@ -195,7 +196,7 @@ func (s *session) swap(ctx context.Context, op *history.Op) {
 }
 
 // afterSwap remembers what a key holds now.
-func (s *session) afterSwap(op *history.Op, found bool, current client.Item) {
+func (s *session) afterSwap(op *history.Op, found bool, current model.Item) {
 	delete(s.seen, op.Key)
 	if !op.Swapped && found {
 		op.Items = []history.Item{s.remember(itemOf(current))}
@@ -207,12 +208,12 @@ func (s *session) txn(ctx context.Context, op *history.Op) {
 	op.Kind, op.Value = history.Txn, short(value)
 	s.expect(op)
 	key := []byte(op.Key)
-	then := []client.Op{client.Put(key, []byte(value))}
+	then := []model.Op{client.Put(key, []byte(value))}
 	if other := s.key(); other != op.Key && rand.IntN(2) == 0 {
 		op.Second, op.SecondValue = other, short(second)
 		then = append(then, client.Put([]byte(other), []byte(second)))
 	}
-	result, err := s.client.Txn(ctx, client.If(client.ModRevision(key).Equals(client.Revision(op.Expected))).
+	result, err := s.client.Txn(ctx, client.If(client.ModRevision(key).Equals(model.Revision(op.Expected))).
 		Then(then...).Else(client.Get(key)))
 	if !s.end(op, err) {
 		return
@@ -268,7 +269,7 @@ func (s *session) append(ctx context.Context, op *history.Op) {
 func (s *session) logGet(ctx context.Context, op *history.Op) {
 	op.Kind, op.Key = history.LogGet, ""
 	op.Index = uint64(max(1, int64(s.tally.lastIndex.Load())+3-rand.Int64N(50)))
-	record, err := s.client.Log(process.LogGroup).Get(ctx, client.Index(op.Index))
+	record, err := s.client.Log(process.LogGroup).Get(ctx, model.Index(op.Index))
 	var compacted *client.CompactedError
 	switch {
 	case errors.Is(err, client.ErrNoEntry):
@@ -282,9 +283,9 @@ func (s *session) logGet(ctx context.Context, op *history.Op) {
 }
 
 // found fills in an entry that was read.
-func found(op *history.Op, r client.Record) {
+func found(op *history.Op, r model.Record) {
 	op.Term, op.Position = r.Term, r.Position
-	if op.Data = r.Kind == client.KindData; op.Data {
+	if op.Data = r.Kind == model.KindData; op.Data {
 		op.Value = short(string(r.Body))
 	}
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/internal/harness/chaos/history"
+	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
 // watchers are the clients that watch the store. They keep running after the faults and the other
@@ -84,7 +85,7 @@ func (w *watcher) watch() {
 	if w.restless {
 		left = 1 + rand.IntN(300)
 	}
-	opts := client.WatchOptions{Prefix: []byte(w.prefix), Revision: client.Revision(w.next), Progress: true}
+	opts := client.WatchOptions{Prefix: []byte(w.prefix), Revision: model.Revision(w.next), Progress: true}
 	for batch, err := range w.client.Watch(w.ctx, opts) {
 		var compacted *client.RevisionError
 		switch {
@@ -120,7 +121,7 @@ func (w *watcher) violate(format string, args ...any) {
 }
 
 // take records a batch, and checks that revisions arrive in order, whole and once.
-func (w *watcher) take(batch *client.WatchBatch) {
+func (w *watcher) take(batch *model.WatchBatch) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for events := batch.Events; len(events) > 0; {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/internal/harness/chaos/process"
+	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
 // Writer puts keys and appends entries without pause and writes down what was acknowledged, and how
@@ -25,7 +26,7 @@ type Writer struct {
 
 	mu      sync.Mutex
 	keys    map[string]string
-	entries map[client.Index]string
+	entries map[model.Index]string
 	last    map[string]time.Time
 	longest map[string]time.Duration
 	acked   map[string]int
@@ -46,7 +47,7 @@ func StartWriter(c *client.Client, writers, size int) *Writer {
 		size:    size,
 		cancel:  cancel,
 		keys:    map[string]string{},
-		entries: map[client.Index]string{},
+		entries: map[model.Index]string{},
 		last:    map[string]time.Time{},
 		longest: map[string]time.Duration{},
 		acked:   map[string]int{},
@@ -161,7 +162,7 @@ func (w *Writer) Stop() {
 // Check reads everything back that was acknowledged, and demands the same state of every node. The
 // log may have been trimmed: its entries from first() on have to be there. first is asked again
 // when one is missing, as a trim that had to wait for a snapshot can come at any time.
-func (w *Writer) Check(ctx context.Context, c *process.Cluster, first func() client.Index) error {
+func (w *Writer) Check(ctx context.Context, c *process.Cluster, first func() model.Index) error {
 	got := map[string]string{}
 	from := []byte("w")
 	for {

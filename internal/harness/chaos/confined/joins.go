@@ -78,7 +78,7 @@ func joinAndReturn(t *trial) error {
 func growLog(t *trial, c *client.Client) error {
 	key := []byte("missing")
 	txn := model.If(model.Value(key).Equals(make([]byte, 500_000))).Then(model.Delete(key))
-	var end client.Index
+	var end model.Index
 	for {
 		if _, err := c.Txn(t.ctx, txn); err != nil {
 			return err

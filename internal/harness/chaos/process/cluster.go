@@ -13,6 +13,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/internal/harness/testproc"
+	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
 // The groups of a cluster.
@@ -236,7 +237,7 @@ func (c *Cluster) Leader(ctx context.Context, group string) (leader *Node, err e
 // entries.
 func (c *Cluster) Converged(ctx context.Context) error {
 	return c.Await(ctx, "all replicas to have applied the same", func(nodes []client.NodeStatus) bool {
-		last := map[string]client.Index{}
+		last := map[string]model.Index{}
 		seen := 0
 		for _, n := range nodes {
 			for _, g := range n.Groups {
@@ -257,7 +258,7 @@ func (c *Cluster) Converged(ctx context.Context) error {
 func (c *Cluster) SameState(ctx context.Context) error {
 	var want client.StateHash
 	for i, n := range c.Nodes {
-		hash, err := c.Client.HashAt(ctx, n.Client, client.Latest)
+		hash, err := c.Client.HashAt(ctx, n.Client, model.Latest)
 		if err != nil {
 			return fmt.Errorf("process: state of %s: %w", n.ID, err)
 		}

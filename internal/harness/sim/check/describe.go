@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -73,7 +74,7 @@ func describeBounds(opts *model.RangeOptions) string {
 
 func describeCompare(c *model.Compare) string {
 	operand, key := fmt.Sprint(c.Number), quote(c.Key)
-	if c.Target == model.TargetValue {
+	if c.Target == kvop.TargetValue {
 		operand = quote(c.Value)
 	}
 	if c.Interval {

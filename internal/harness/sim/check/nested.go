@@ -1,6 +1,9 @@
 package check
 
-import "github.com/ledgerkv/ledgerkv/kv/model"
+import (
+	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
+	"github.com/ledgerkv/ledgerkv/kv/model"
+)
 
 // eachOp visits the operations of a transaction, including nested ones. With an answer it visits
 // only those that were executed, and without one all of them.
@@ -9,7 +12,7 @@ func eachOp(t *model.Txn, answer *model.TxnResult, visit func(op *model.Op)) {
 		if answer != nil && answer.Succeeded != held {
 			continue
 		}
-		ops := t.Branch(held)
+		ops := kvop.Branch(t, held)
 		for i := range ops {
 			if ops[i].Kind != model.OpTxn {
 				visit(&ops[i])
@@ -65,7 +68,7 @@ func (s *state) take(t *model.Txn, answer *model.TxnResult) bool {
 	if answer != nil && answer.Succeeded != holds {
 		return s.refuseBranch(t, holds)
 	}
-	ops := t.Branch(holds)
+	ops := kvop.Branch(t, holds)
 	if answer != nil && len(answer.Results) != len(ops) {
 		return s.fail(-1, nil, "expected %d results, found %d", len(ops), len(answer.Results))
 	}
@@ -96,24 +99,25 @@ func (s *state) take(t *model.Txn, answer *model.TxnResult) bool {
 // it, or for a missing key if it is empty.
 func (s *state) holds(c *model.Compare) bool {
 	if !c.Interval {
-		return c.Holds(s.item(s.keys.id(c.Key)))
+		item, found := s.item(s.keys.id(c.Key))
+		return kvop.Holds(*c, item, found)
 	}
-	if c.Target == model.TargetCount {
+	if c.Target == kvop.TargetCount {
 		keys := uint64(0)
-		for lo, hi := s.keys.span(c.Bounds()); lo < hi; lo++ {
+		for lo, hi := s.keys.span(kvop.CompareBounds(*c)); lo < hi; lo++ {
 			keys += min(s.cells[lo].version, 1)
 		}
-		asVersion := model.Compare{Target: model.TargetVersion, Operator: c.Operator, Number: c.Number}
-		return asVersion.Holds(model.Item{Version: keys}, true)
+		asVersion := model.Compare{Target: kvop.TargetVersion, Operator: c.Operator, Number: c.Number}
+		return kvop.Holds(asVersion, model.Item{Version: keys}, true)
 	}
 	none := true
-	for lo, hi := s.keys.span(c.Bounds()); lo < hi; lo++ {
+	for lo, hi := s.keys.span(kvop.CompareBounds(*c)); lo < hi; lo++ {
 		if item, found := s.item(int32(lo)); found {
 			none = false
-			if !c.Holds(item, true) {
+			if !kvop.Holds(*c, item, true) {
 				return false
 			}
 		}
 	}
-	return !none || c.Holds(model.Item{}, false)
+	return !none || kvop.Holds(*c, model.Item{}, false)
 }

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/internal/harness/sim/check"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -132,7 +133,7 @@ func (s *store) execute(t model.Txn, state map[string]model.Item) (result model.
 	for _, c := range t.Compares {
 		result.Succeeded = result.Succeeded && s.holds(c)
 	}
-	for _, op := range t.Branch(result.Succeeded) {
+	for _, op := range kvop.Branch(&t, result.Succeeded) {
 		r := model.OpResult{Kind: op.Kind}
 		if op.Kind == model.OpTxn {
 			inner, w := s.execute(*op.Txn, state)
@@ -148,15 +149,15 @@ func (s *store) execute(t model.Txn, state map[string]model.Item) (result model.
 
 func (s *store) holds(c model.Compare) bool {
 	if !c.Interval {
-		return c.Holds(s.state[string(c.Key)], s.state[string(c.Key)].Version > 0)
+		return kvop.Holds(c, s.state[string(c.Key)], s.state[string(c.Key)].Version > 0)
 	}
 	items := rangeOf(s.state, model.RangeOptions{From: c.Key, To: c.To}).Items
 	for _, item := range items {
-		if !c.Holds(item, true) {
+		if !kvop.Holds(c, item, true) {
 			return false
 		}
 	}
-	return len(items) > 0 || c.Holds(model.Item{}, false)
+	return len(items) > 0 || kvop.Holds(c, model.Item{}, false)
 }
 
 // stamp sets the revision of a result.

@@ -8,7 +8,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -45,7 +44,7 @@ type commit struct {
 
 // entry is a committed log entry.
 type entry struct {
-	kind client.Kind
+	kind model.Kind
 	body string
 }
 
@@ -144,7 +143,7 @@ func (h *history) readLog(ctx context.Context, n *kv.Host) {
 		h.mu.Lock()
 		for _, r := range records {
 			if int(r.ID.Index) == len(h.entries)+1 {
-				h.entries = append(h.entries, entry{client.Kind(r.Kind), string(r.Body)})
+				h.entries = append(h.entries, entry{model.Kind(r.Kind), string(r.Body)})
 			}
 		}
 		h.mu.Unlock()
@@ -185,10 +184,10 @@ func (h *history) recorded() []commit {
 	return h.commits
 }
 
-func (h *history) lastIndex() client.Index {
+func (h *history) lastIndex() model.Index {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return client.Index(len(h.entries))
+	return model.Index(len(h.entries))
 }
 
 // changes returns the changes of the revisions in [from, to).

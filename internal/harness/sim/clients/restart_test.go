@@ -11,6 +11,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
+	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
 func TestLocalReadOnANodeThatRestartedWithoutAMajority(t *testing.T) {
@@ -20,7 +21,7 @@ func TestLocalReadOnANodeThatRestartedWithoutAMajority(t *testing.T) {
 		_, err := remote.Put(t.Context(), []byte("flag"), []byte("on"))
 		require.NoError(t, err)
 		time.Sleep(time.Second) // every node applies it
-		getLocal := func() (client.GetResult, error) {
+		getLocal := func() (model.GetResult, error) {
 			ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 			defer cancel()
 			return remote.GetWith(ctx, []byte("flag"), client.GetOptions{Level: client.Local})

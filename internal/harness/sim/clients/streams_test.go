@@ -180,7 +180,7 @@ func (a *actor) follow() {
 	}
 	follower := a.client.Log("log").Follow(opts)
 	defer follower.Close()
-	var records []client.Record
+	var records []model.Record
 	a.atEnd(func() { a.checkRecords(opts, records) })
 	caughtUp := goal{newest: func() uint64 { return uint64(a.history.lastIndex()) }}
 	for next := max(opts.From, 1); a.ctx.Err() == nil; {
@@ -209,10 +209,10 @@ func (a *actor) follow() {
 }
 
 // checkRecords checks that a follower has delivered a part of the log without gaps.
-func (a *actor) checkRecords(opts client.FollowOptions, records []client.Record) {
+func (a *actor) checkRecords(opts client.FollowOptions, records []model.Record) {
 	log, next := a.history.log(), int(max(opts.From, 1))
 	for _, r := range records {
-		for !opts.AllKinds && next <= len(log) && log[next-1].kind != client.KindData {
+		for !opts.AllKinds && next <= len(log) && log[next-1].kind != model.KindData {
 			next++
 		}
 		if int(r.Index) != next || next > len(log) || log[next-1] != (entry{r.Kind, string(r.Body)}) {

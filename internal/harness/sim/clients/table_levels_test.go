@@ -15,6 +15,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/internal/api/backup"
+	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/table"
@@ -137,7 +138,7 @@ func (w *levels) read(a *actor, p people, db model.DB) {
 	}
 	lost := levelName == "AtLeastRevision" && w.history.isLost(read.oldest)
 	// Tables take other paths for a wrapper, so only some reads have one.
-	if read.level.OfReplica() && a.random.IntN(2) == 0 {
+	if kvop.AllowsStale(read.level) && a.random.IntN(2) == 0 {
 		db = weakReader{DB: db, ctx: ctx, actor: a, slow: a.random.IntN(2) == 0}
 	}
 	_, servedBefore := localRevision(store)
@@ -169,7 +170,7 @@ func (w *levels) read(a *actor, p people, db model.DB) {
 	w.keep(read)
 	a.progressed()
 	a.reached.add(fmt.Sprint(f, " at ", levelName))
-	if isNew && read.level.OfReplica() {
+	if isNew && kvop.AllowsStale(read.level) {
 		a.reached.add("weak read by a new process")
 	}
 	if mustSucceed && alone != nil && alone.store == store && alone == w.alone.Load() {

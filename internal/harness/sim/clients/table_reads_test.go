@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/client"
+	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/table"
 )
@@ -216,7 +217,7 @@ func (q *answer) selects(key string, row person) bool {
 
 // countSituations counts what a weak read has met at this revision, which explains it.
 func (s *tableState) countSituations(read tableRead, reached *counters) {
-	if !read.level.OfReplica() || read.oldest != read.newest {
+	if !kvop.AllowsStale(read.level) || read.oldest != read.newest {
 		return // Another revision may have the same answers.
 	}
 	situations := map[string]bool{

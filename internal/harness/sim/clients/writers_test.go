@@ -187,7 +187,7 @@ func (a *actor) append(appends *writes) {
 	}
 	places, err := log.AppendBatch(ctx, bodies, client.AppendOptions{})
 	if err != nil {
-		places = make([]client.Appended, len(ids))
+		places = make([]model.Appended, len(ids))
 	}
 	for i, id := range ids {
 		appends.add(a, id, uint64(places[i].Index), err)

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
 	"github.com/ledgerkv/ledgerkv/kv"
 )
@@ -112,7 +113,7 @@ func (r *run) checkRead(ctx context.Context, from handle, g *group, opts kv.Rang
 		r.failf(partialRead, "%s lacks %v", what, before.base.without(found))
 	case len(found.without(after.possible)) > 0:
 		r.failf(wrongState, "%s has %v", what, found.without(after.possible))
-	case g.log || !opts.Level.OfReplica():
+	case g.log || !kvop.AllowsStale(opts.Level):
 		excused := func(item string) bool { return !after.acknowledged[item] }
 		if lost := slices.DeleteFunc(before.acknowledged.without(found), excused); len(lost) > 0 {
 			r.failf(lostWrite, "%s lacks %v", what, lost)

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
 	"github.com/ledgerkv/ledgerkv/kv"
 )
@@ -167,7 +168,7 @@ func (x *tenant) transact(ctx context.Context, db kv.DB) error {
 // read compares all keys with the history of the store that has answered, and returns that store.
 func (x *tenant) read(ctx context.Context, m *machine, db kv.DB, level kv.ReadLevel) (store uint64, _ error) {
 	earliest := time.Now()
-	if level.OfReplica() {
+	if kvop.AllowsStale(level) {
 		earliest = x.began // It still has all that the store has begun with.
 	}
 	found, err := x.readStore(ctx, db, kv.RangeOptions{KeysOnly: true, Level: level})

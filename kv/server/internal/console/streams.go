@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/internal/api/limits/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/api/streams/consumerkeys"
 	"github.com/ledgerkv/ledgerkv/internal/serve/service"
@@ -41,7 +42,7 @@ func (v *visit) streams() (any, error) {
 	readable, _ := v.c.Service.Readable(v.caller.Who, v.Group, nil)
 	consumers := readable.Within([]byte(consumerkeys.Prefix), model.PrefixEnd([]byte(consumerkeys.Prefix)))
 	r := service.Request{Op: service.OpListStreams, Txn: slices.Concat(spans, consumers),
-		Invalid: model.StreamListOptions{Prefix: string(prefix)}.Validate()}
+		Invalid: kvop.ValidateStreamList(model.StreamListOptions{Prefix: string(prefix)})}
 	return read(v, r, func(ctx context.Context, _ *service.Request, g service.Group) (*streamList, error) {
 		l := &streamList{Prefix: prefix, Narrowed: narrowed}
 		if err := l.addRows(ctx, v, g.Store, spans); err != nil {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/stream/internal/tally"
 )
@@ -27,7 +28,7 @@ func (s *store) ReportJobs(ctx context.Context, report model.JobReport) error {
 		return ctx.Err()
 	}
 	s.runs.Add(int64(len(report.Runs)))
-	return report.Validate()
+	return kvop.ValidateJobs(report)
 }
 
 var consumer = model.JobReport{Stream: "s", Consumer: "c"}

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -99,7 +100,7 @@ func (s *scheduler) commit(ctx context.Context) error {
 func (s *scheduler) fenced(ctx context.Context, ops ...model.Op) (model.Revision, error) {
 	unchanged := model.ModRevision(s.Keys.key(recordName)).Equals(s.revision)
 	samePause := model.ModRevision(s.Keys.key(pausedName)).Equals(s.pausedAt)
-	r, err := s.DB.Txn(ctx, model.If(s.elected, unchanged, samePause, model.StreamSeen(s.Stream, s.seen)).Then(ops...))
+	r, err := s.DB.Txn(ctx, model.If(s.elected, unchanged, samePause, kvop.StreamSeen(s.Stream, s.seen)).Then(ops...))
 	if err == nil && !r.Succeeded {
 		err = errStale
 	}

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/internal/api/session/once"
 	"github.com/ledgerkv/ledgerkv/internal/api/streams/openbatch"
 	"github.com/ledgerkv/ledgerkv/internal/base/clock"
@@ -42,7 +43,7 @@ func (c Consumer) findLull(ctx context.Context, seen model.Revision) (*lull, err
 	first := func(dir string) model.Op {
 		return model.Range(model.RangeOptions{Prefix: c.Keys.key(dir), KeysOnly: true, Limit: 1})
 	}
-	read, err := c.DB.Txn(ctx, model.If(model.StreamSeen(c.Stream, seen)).
+	read, err := c.DB.Txn(ctx, model.If(kvop.StreamSeen(c.Stream, seen)).
 		Then(model.Get(c.Keys.key(recordName)), first(dueDir), first(hurryDir)))
 	switch {
 	case errors.Is(err, model.ErrRestored):

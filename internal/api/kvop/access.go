@@ -1,0 +1,31 @@
+package kvop
+
+import (
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/kv/access"
+)
+
+// The kinds of access records.
+const (
+	AccessUser         access.Kind = 1
+	AccessRole         access.Kind = 2
+	AccessToken        access.Kind = 3
+	AccessQuota        access.Kind = 4
+	AccessUserQuota    access.Kind = 5
+	AccessAuthDisabled access.Kind = 6
+)
+
+// LoadAccess returns the state with the given version and records. It is the inverse of State.Records.
+func LoadAccess(version uint64, records []access.Change) (*access.State, error) {
+	s, _, err := new(access.State).Apply(records)
+	if err == nil {
+		s.Version = version
+	}
+	return s, err
+}
+
+// Expired reports whether a token has expired at the given time.
+func Expired(t access.Token, now time.Time) bool {
+	return !t.Expires.IsZero() && !now.Before(t.Expires)
+}
