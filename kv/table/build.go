@@ -1,14 +1,10 @@
 package table
 
 import (
-	"bytes"
 	"context"
-	"errors"
-	"slices"
 
-	"github.com/ledgerkv/ledgerkv/internal/table/tablecatalog"
+	"github.com/ledgerkv/ledgerkv/internal/table/source"
 	"github.com/ledgerkv/ledgerkv/kv/model"
-	"github.com/ledgerkv/ledgerkv/kv/txn"
 )
 
 // BuildOptions configure the build of an index.
@@ -40,283 +36,47 @@ func (x *Secondary[I, K, V]) Build(ctx context.Context, db model.DB) error {
 
 // BuildWith is Build with options.
 func (x *Secondary[I, K, V]) BuildWith(ctx context.Context, db model.DB, opts BuildOptions) error {
-	return x.table.build(ctx, db, x.index, opts)
+	return x.table.index.Build(ctx, db, x.index, opts.BatchRows, opts.Progress)
 }
 
-func (t *core) build(ctx context.Context, db model.DB, x *index, opts BuildOptions) error {
-	if err := t.checkBatchRows(opts.BatchRows); err != nil {
-		return err
-	}
-	t.stores.of(db).attempted.Store(true)
-	b := builder{table: t, index: x, db: db, batchRows: opts.BatchRows, progress: opts.Progress}
-	err := b.build(ctx)
-	if errors.Is(err, model.ErrQuota) {
-		return errors.Join(err, t.abandon(ctx, db, b.builds))
-	}
-	return err
-}
-
-// builder adds rows to one generation of an index.
-type builder struct {
-	table *core
-	index *index
-	db    model.DB
-	// record is the index's record as the builder has found it.
-	record    indexRecord
-	batchRows int
-	progress  func(rows int)
-	// keepsPending makes a row that can't be indexed stay pending without an error. In the index's first build,
-	// such a row is an error all the same, because that program has yet to start and may be the wrong one.
-	keepsPending bool
-	// firstUse keeps the builder from beginning a build of an index that was dropped, alone or with its table.
-	firstUse bool
-	// scanned is the number of rows that the build has passed.
-	scanned int
-	// lastRow is the latest row of indexRow. largeRow has exceeded a transaction's limits, with the error tooLarge.
-	lastRow, largeRow rowVersion
-	tooLarge          error
-}
-
-// rowVersion identifies one value of a row.
-type rowVersion struct {
-	key      string
-	revision model.Revision
-}
-
-func (b *builder) keys() indexKeys { return b.table.indexKeys(b.index.name, b.record) }
-
-func (b *builder) report(rows int) {
-	if b.progress != nil {
-		b.progress(rows)
-	}
-}
-
-func (b *builder) build(ctx context.Context) error {
-	r, err := b.start(ctx)
-	if err != nil {
-		return err
-	}
-	return b.resume(ctx, r)
-}
-
-// start begins a build or joins one, and returns the index's record.
-func (b *builder) start(ctx context.Context) (r indexRecord, err error) {
-	err = maintain(ctx, b.db, func(tx *txn.Tx) (err error) {
-		r, err = b.begin(tx)
-		return err
-	})
-	b.record = r
-	if err != nil || r.Built() {
-		return r, err
-	}
-	// An interrupted drop or a restore may have left keys.
-	return r, b.table.purge(ctx, b.db, b.index.name, max(r.Generation, 1)-1)
-}
-
-// resume does what remains of a build. r is the result of start.
-func (b *builder) resume(ctx context.Context, r indexRecord) error {
-	if r.State == tablecatalog.Ready {
-		return nil
-	}
-	if !r.Built() {
-		if err := b.indexInBatches(ctx, b.batch); err != nil {
-			return err
-		}
-	}
-	return b.finish(ctx)
-}
-
-// finish adds the pending rows to an index that is built.
-func (b *builder) finish(ctx context.Context) error {
-	if _, err := b.catchUp(ctx); err != nil {
-		return err
-	}
-	return maintain(ctx, b.db, b.settle)
-}
-
-// begin makes writers maintain the index, unless they already do.
-func (b *builder) begin(tx *txn.Tx) (indexRecord, error) {
-	c, err := b.table.openCatalog(tx)
-	if err != nil {
-		return indexRecord{}, err
-	}
-	r, recorded := c.Indexes[b.index.name]
-	if r.Maintained() {
-		return r, b.table.checkDefinition(b.index, r)
-	}
-	if b.firstUse && (!recorded || isUnwanted(r)) {
-		return r, nil
-	}
-	next := newRecord(c, b.index, tablecatalog.Building)
-	if r.Abandoned() {
-		writeProgress(tx, b.table.indexKeys(b.index.name, next).Progress(), progress{First: true})
-	}
-	b.table.writeCatalog(tx, c.With(b.index.name, next))
-	return next, nil
-}
-
-// readRecord fails if the builder's generation is no longer maintained.
-func (b *builder) readRecord(tx *txn.Tx) (catalog, indexRecord, error) {
-	c, err := b.table.readCatalog(inTx{tx})
-	r := c.Indexes[b.index.name]
-	isSame := r.Generation == b.record.Generation && r.Compact == b.record.Compact
-	if err == nil && (!r.Maintained() || !isSame) {
-		err = b.table.indexError(b.index.name, ErrNotBuilt, "%w", errDropped)
-	}
-	if err == nil {
-		// The generations start over when the table is dropped, so another definition may have this one.
-		err = b.table.checkDefinition(b.index, r)
-	}
-	return c, r, err
-}
-
-// batch is scan, and lets queries use the index after the last row.
-func (b *builder) batch(tx *txn.Tx, limit *batchLimit) (more bool, err error) {
-	more, err = b.scan(tx, limit)
-	if more || err != nil {
-		return more, err
-	}
-	return false, b.markBuilt(tx)
-}
-
-// markBuilt lets queries use the index. REQUIRES: scan has reported in this transaction that no row remains.
-func (b *builder) markBuilt(tx *txn.Tx) error {
-	c, r, err := b.readRecord(tx)
-	if err != nil || r.Built() {
-		return err
-	}
-	r.Lagging = true
-	r.Rebuild = false
-	b.table.writeCatalog(tx, c.With(b.index.name, r))
-	return nil
-}
-
-// scan indexes the next rows and advances the build.
+// Rebuild makes the index match this program's declaration and the table's rows. It first checks that
+// every row can be indexed, and changes nothing otherwise. It then repairs the entries in place, so the
+// index serves queries throughout. If Rebuild is interrupted, call it again.
 //
-// It lists the rows untracked, so that busy rows cannot starve the build. That is safe because every
-// write since begin has indexed or marked its row. A row can therefore cause only one conflict.
-func (b *builder) scan(tx *txn.Tx, limit *batchLimit) (more bool, err error) {
-	c, r, err := b.readRecord(tx)
-	if err != nil {
-		return false, err
-	}
-	at, err := readProgress(inTx{tx}, b.keys().Progress())
-	if err != nil {
-		return false, err
-	}
-	tx.OnCommit(func(model.Revision) {
-		b.scanned = at.Rows
-		b.report(at.Rows)
-	})
-	if r.Built() {
-		return false, nil
-	}
-	rowKeys, more, err := limit.list(inTx{tx}.untracked(), b.table.rows, at.Next)
-	if err != nil {
-		return false, err
-	}
-	handled, err := b.listHandled(inTx{tx}.untracked(), rowKeys)
-	if err != nil {
-		return false, err
-	}
-	b.prefetch(tx, c, rowKeys)
-	for _, rowKey := range rowKeys {
-		if _, found := slices.BinarySearchFunc(handled, rowKey, bytes.Compare); !found {
-			// The row has no entries and no mark, and a write that adds either conflicts on the row.
-			if err := b.indexOrMark(tx, r, at, rowKey); err != nil {
-				return false, err
-			}
-		}
-		at.Pass(rowKey)
-	}
-	at.Failure = ""
-	writeProgress(tx, b.keys().Progress(), at)
-	return more, nil
+// All programs must have the same declaration. If that has another type or uniqueness than the stored
+// index, Rebuild replaces the index, and queries fail with ErrNotBuilt meanwhile. To change an index in
+// a rolling deployment, use [Secondary.Version] instead.
+func (x *Secondary[I, K, V]) Rebuild(ctx context.Context, db model.DB) error {
+	return x.table.index.Rebuild(ctx, db, x.index)
 }
 
-// listHandled returns the sorted keys of the rows of a batch that are indexed or pending.
-func (b *builder) listHandled(from source, batch [][]byte) ([][]byte, error) {
-	if len(batch) == 0 {
-		return nil, nil
-	}
-	keys := b.keys()
-	handled, err := listKeys(from, keys.Marks(), batch[0], len(batch))
-	if err != nil {
-		return nil, err
-	}
-	references := model.RangeOptions{
-		From: bound(keys.ReferenceKey(batch[0])),
-		To:   bound(successor(keys.ReferenceKey(batch[len(batch)-1]))),
-	}
-	for reference, err := range each(from, references) {
-		if err != nil {
-			return nil, err
-		}
-		if _, indexed := keys.Listed(reference); indexed {
-			handled = append(handled, keys.RowOfReference(reference.Key))
-		}
-	}
-	slices.SortFunc(handled, bytes.Compare)
-	return handled, nil
+// Verify compares the index with the table's rows, reading both at the same store revision. It
+// fails with ErrIndexMismatch if an index entry is missing, wrong or left over. Possible causes are
+// a changed index function, and writes to the table's keys that bypassed this package. Rebuild
+// repairs the index. Verify fails with a *DuplicateError if a program that lacks a unique index has
+// written a duplicate.
+func (x *Secondary[I, K, V]) Verify(ctx context.Context, db model.DB) error {
+	return x.table.query.Verify(source.Latest(ctx, db), x.index)
 }
 
-// indexOrMark adds a row that has no entries and no mark to the index.
-func (b *builder) indexOrMark(tx *txn.Tx, r indexRecord, at progress, rowKey []byte) error {
-	change := entryChange{index: b.index.name, record: r, keys: b.table.indexKeys(b.index.name, r), rowKey: rowKey}
-	err := b.indexRow(tx, change)
-	if err == nil || tx.Err() != nil || !b.keepsPending {
-		return err
-	}
-	if isFirstBuild(r, at) && !b.table.isLate(tx, join(b.table.rows, rowKey)) {
-		return err
-	}
-	if b.table.checkSize(b.index.name, change.keys, rowKey, nil) != nil { // Even its mark would be too long.
-		return err
-	}
-	row, _, err := inTx{tx}.get(join(b.table.rows, rowKey))
-	if err != nil {
-		return err
-	}
-	return b.table.markPending(tx, change, row.Lease)
+// DropIndex removes an index from the store, in all its versions, whether or not this program
+// declares it. Programs that still declare the index stop maintaining it, and their queries of it fail
+// with ErrNotBuilt until one of them calls Prepare or Build. If it is unique, they enforce that by reading the table.
+//
+// If DropIndex is interrupted, call it again. DropIndex fails with kv.ErrNotFound if
+// the store has no record of the index. That record is created the first time a program that declares
+// the index puts a row or calls Build.
+func (t *Table[K, V]) DropIndex(ctx context.Context, db model.DB, name string) error {
+	return t.core.index.Drop(ctx, db, name)
 }
 
-// indexRow completes a change with the values of its stored row, and applies it.
-// If it fails, it has written nothing.
-func (b *builder) indexRow(tx *txn.Tx, change entryChange) error {
-	t := b.table
-	item, found, err := inTx{tx}.get(join(t.rows, change.rowKey))
-	if !found {
-		return err
-	}
-	b.lastRow = rowVersion{string(item.Key), item.ModRevision}
-	if b.lastRow == b.largeRow {
-		return b.table.errorOfRow(item.Key, b.tooLarge)
-	}
-	change.new, err = t.valuesOfRow(b.index, item)
-	if err == nil {
-		err = t.checkSize(b.index.name, change.keys, change.rowKey, change.new)
-	}
-	if err == nil {
-		err = t.checkDeletableWith(tx, item.Key, change)
-	}
-	if err == nil {
-		err = b.checkUnique(tx, item, change.new)
-	}
-	if err == nil {
-		err = t.apply(tx, change, item.Lease)
-	}
-	return err
-}
-
-// checkUnique is checkStored with the record as the transaction has it now. An earlier row of the batch may have got
-// a second entry, and the record from the start of the batch would say that the index has none.
-func (b *builder) checkUnique(tx *txn.Tx, row model.Item, values []string) error {
-	if !b.index.Unique {
-		return nil
-	}
-	_, r, err := b.readRecord(tx)
-	if err != nil {
-		return err
-	}
-	return b.table.checkStored(inTx{tx}, b.index, b.table.indexKeys(b.index.name, r), row, values)
+// RetireIndex declares that no running program queries an index any more, in any version up to the given
+// one, and returns t. An index without a [Secondary.Version] has version 1. The table's first use or
+// [Prepare] then deletes those versions, unless this program declares them. To use the name again, declare a higher
+// version.
+//
+// RetireIndex panics if the name is invalid, or version is below 1.
+func (t *Table[K, V]) RetireIndex(name string, version int) *Table[K, V] {
+	t.core.schema.AddRetirement(name, version)
+	return t
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/table/rowcodec"
+	"github.com/ledgerkv/ledgerkv/internal/table/schema"
 )
 
 // Codec converts a table's values to bytes and back. It must be safe for concurrent use. A table
@@ -45,23 +46,11 @@ func addressable(value any) any {
 	return pointer.Interface()
 }
 
-// rowCodec is the codec of one table. *rowcodec.Codec describes the methods.
-type rowCodec interface {
-	Marshal(pointer any) ([]byte, error)
-	Unmarshal(data []byte, pointer any) (unknown bool, err error)
-	ForIndexes(data []byte, pointer any) any
-	KeepUnknown(stored, updated []byte, recorded rowcodec.Recorded) ([]byte, error)
-	KeepsNoAddress() bool
-	Class() string
-	Kinds() []rowcodec.FieldKind
-	Records() rowcodec.Recorded
-}
-
 // msgpackCodec is the name of the default codec in the catalog.
 const msgpackCodec = "msgpack"
 
 // newRowCodec returns the codec for values of type t, and its name in the catalog.
-func newRowCodec(codec Codec, t reflect.Type) (rowCodec, string, error) {
+func newRowCodec(codec Codec, t reflect.Type) (schema.Codec, string, error) {
 	switch codec.(type) {
 	case nil:
 		c := rowcodec.Msgpack(t)
@@ -76,8 +65,8 @@ func newRowCodec(codec Codec, t reflect.Type) (rowCodec, string, error) {
 	return custom, "custom:" + custom.Name(), nil
 }
 
-// newLocalizer returns the function for core.localize.
-func newLocalizer(codec rowCodec, zone *time.Location) (func(any) any, error) {
+// newLocalizer returns the function for schema.Declaration.Localize.
+func newLocalizer(codec schema.Codec, zone *time.Location) (func(any) any, error) {
 	builtin, ok := codec.(*rowcodec.Codec)
 	if zone != nil && !ok {
 		return nil, errors.New("expected no Location with a custom Codec; set the zone in its Unmarshal method")

@@ -1,35 +1,33 @@
 package table
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
-	"reflect"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/keylog"
-	"github.com/ledgerkv/ledgerkv/internal/base/fault"
+	"github.com/ledgerkv/ledgerkv/internal/table/schema"
 	"github.com/ledgerkv/ledgerkv/internal/table/tablekey"
 )
 
 // Test for these errors with errors.Is. A write that fails with one of them has changed nothing.
 var (
 	// ErrExists means that Create found a row with the same key.
-	ErrExists = errors.New("the row exists already")
+	ErrExists = schema.ErrExists
 	// ErrDuplicate means that two rows would have the same value in a unique index.
-	ErrDuplicate = errors.New("duplicate value in a unique index")
+	ErrDuplicate = schema.ErrDuplicate
 	// ErrNotBuilt means that an index cannot be queried until Prepare or Secondary.Build has completed.
-	ErrNotBuilt = errors.New("the index is not built")
+	ErrNotBuilt = schema.ErrNotBuilt
 	// ErrIndexMismatch means that an index in the store does not match this program's declarations or
 	// the table's rows. For example, the index's type, uniqueness or function has changed without a new
 	// Secondary.Version.
-	ErrIndexMismatch = errors.New("the index does not match this program")
+	ErrIndexMismatch = schema.ErrIndexMismatch
 	// ErrEncodingMismatch means that the table's rows have another codec, key type or kind of value than
 	// this program declares, or a field that it can't read. It also means that the program has reordered the fields of
 	// the key, or may have renamed or moved a field: it adds a field, and lacks one that the table has had, in any
 	// struct. Keep the stored name in a tag, or declare the removal with a field such as
 	//
 	//	_ struct{} `table:"removed=Owner"`
-	ErrEncodingMismatch = fault.Permanent("the encoding does not match this program")
+	ErrEncodingMismatch = schema.ErrEncodingMismatch
 )
 
 type quotesKeys = keylog.Mark
@@ -50,12 +48,6 @@ func (e *DuplicateError) Error() string {
 	return fmt.Sprintf("table %s: index %s: %v: rows %s and %s both have %s",
 		e.Table, e.Index, ErrDuplicate,
 		tablekey.Printable(e.Key), tablekey.Printable(e.Other), tablekey.Printable(e.Value))
-}
-
-// isInteger reports whether a key is an integer, whose form in the store is padded and hard to recognize.
-func isInteger(key any) bool {
-	r := reflect.ValueOf(key)
-	return r.CanInt() || r.CanUint()
 }
 
 func (e *DuplicateError) Unwrap() error { return ErrDuplicate }
@@ -79,37 +71,26 @@ func (e *DecodeError) Error() string {
 
 func (e *DecodeError) Unwrap() error { return e.Err }
 
-// rowError adds a row's key to an error. It formats lazily, because a missing row is common.
-type rowError struct {
-	//lint:ignore U1000 keylog finds the mark by its method.
-	quotesKeys
-	// table is nil if the row is to be named by its key in the store.
-	table    *core
-	storeKey []byte
-	err      error
+// publicErrors implements schema.ErrorTypes.
+type publicErrors struct{}
+
+// Undecodable returns a *DecodeError.
+func (publicErrors) Undecodable(storeKey []byte, key any, cause error) error {
+	return &DecodeError{StoreKey: storeKey, Key: key, Err: cause}
 }
 
-// errorOfRow adds the table and the key of a row to an error.
-func (t *core) errorOfRow(storeKey []byte, err error) error {
-	if named, ok := err.(*rowError); ok && named.table == t && bytes.Equal(named.storeKey, storeKey) {
-		return err
-	}
-	return &rowError{table: t, storeKey: storeKey, err: err}
+// Duplicate returns a *DuplicateError.
+func (publicErrors) Duplicate(table, index string, value, key, other any) error {
+	return &DuplicateError{Table: table, Index: index, Value: value, Key: key, Other: other}
 }
 
-func (e *rowError) Error() string {
-	var key any
-	if e.table != nil {
-		key, _ = e.table.decodeKey(e.storeKey)
-	}
-	if key == nil {
-		return fmt.Sprintf("table: row %.200q: %v", e.storeKey, e.err)
-	}
-	name := tablekey.Printable(key)
-	if !isInteger(key) { // Then the store's key is readable too, and programs may look for it.
-		name += fmt.Sprintf(" (key %.200q)", e.storeKey)
-	}
-	return fmt.Sprintf("table %s: row %s: %v", e.table.name, name, e.err)
-}
+// HasUndecodable reports whether err is or wraps a *DecodeError.
+func (publicErrors) HasUndecodable(err error) bool { return errors.As(err, new(*DecodeError)) }
 
-func (e *rowError) Unwrap() error { return e.err }
+// ValueCause returns the cause of a *DecodeError that concerns a row's value, and otherwise nil.
+func (publicErrors) ValueCause(err error) error {
+	if bad, ok := err.(*DecodeError); ok && bad.Key != nil {
+		return bad.Err
+	}
+	return nil
+}

@@ -116,7 +116,7 @@ type Attempt struct {
 	// LeaseLost, if set, is called when the commit has failed with ErrLeaseNotFound. If it returns
 	// true, the transaction is retried.
 	LeaseLost func() bool
-	// Tables is the state that kv/table keeps for the attempt.
+	// Tables is the state that internal/table/source keeps for the attempt.
 	Tables any
 
 	// ticket orders the attempts of all Updates by their start.

@@ -111,6 +111,20 @@ func (x Index) Uses(generation uint64) bool {
 // recognize a catalog with an unknown one.
 func (x Index) Abandoned() bool { return x.State == Unbuilt && x.Type != "" }
 
+// Unfinished reports whether the index is being built, and no program can rely on it yet. Programs may have used
+// one with Rebuild before a restore, and one without Marks before release 0.3 rewrote the catalog.
+func (x Index) Unfinished() bool { return x.Maintained() && !x.Built() && !x.Rebuild && x.Marks }
+
+// Dropped reports whether nothing needs the index's entries. With Rebuild, it waits for its program after a restore.
+func (x Index) Dropped() bool { return x.State == Unbuilt && !x.Rebuild }
+
+// Unwanted reports whether a program has dropped or retired the index. One that has generation 0 was never built, and
+// an abandoned one only lacked space.
+func (x Index) Unwanted() bool { return x.Dropped() && x.Generation > 0 && !x.Abandoned() }
+
+// Marked reports whether a row may have a [RowMark].
+func (c Catalog) Marked() bool { return len(c.Fields[MarkedRecord]) > 0 }
+
 func (c Catalog) hasInvalid() bool {
 	for _, x := range c.Indexes {
 		if x.Invalid {
