@@ -1,14 +1,10 @@
 package kv
 
 import (
-	"context"
-	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/host/archiver"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
-	"github.com/ledgerkv/ledgerkv/node"
 )
 
 // ArchiveOptions configure continuous archiving: periodic incremental backups of a cluster (see
@@ -92,48 +88,4 @@ func (o *ArchiveOptions) validateRestore(p *problems) {
 	if o.RestoreIfEmpty && o.Encrypt != nil && o.Decrypt == nil {
 		p.addf("Archive.RestoreIfEmpty needs Archive.Decrypt, because the archive is encrypted")
 	}
-}
-
-// newArchiver returns the job of continuous archiving, which has yet to be started.
-func (h *Host) newArchiver(n *node.Node) *archiver.Archiver {
-	host := archiver.Host{
-		Node: n, Settings: &h.opts.Node, Cluster: h.clusterName(), Log: h.log, State: &h.monitor.Archive,
-		Closing: h.nodeClosing(), Go: h.goWithNode, Groups: h.exportedGroups, Declares: h.declares,
-		Keep:    func() time.Duration { return h.Options().Archive.Keep },
-		Inquiry: h.inquiry, StartOver: h.startOver,
-	}
-	if h.opts.Archive.Storage != nil {
-		n.Internal().Witness.ExpectArchive()
-	}
-	a := archiver.New(host, archiver.Options(h.opts.Archive))
-	a.CheckIn()
-	return a
-}
-
-const confirmTimeout = 500 * time.Millisecond
-
-// confirmReplicas returns a time before which all acknowledged writes have reached this node's replicas.
-// That is the Unix epoch if a group has no quorum, or if the host does not archive.
-func (h *Host) confirmReplicas() time.Time {
-	if h.archiver == nil {
-		return time.Unix(0, 0)
-	}
-	began := time.Now()
-	// A follower's read takes two round trips.
-	ctx, cancel := context.WithTimeout(h.graceful.ctx, confirmTimeout+2*longestRoundTrip(h.Node()))
-	defer cancel()
-	var failed atomic.Bool
-	var reads sync.WaitGroup
-	for _, g := range h.Node().Groups() {
-		reads.Go(func() {
-			if _, err := g.Read(ctx); err != nil {
-				failed.Store(true)
-			}
-		})
-	}
-	reads.Wait()
-	if failed.Load() {
-		return time.Unix(0, 0)
-	}
-	return began
 }

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"slices"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/backup"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
@@ -66,11 +65,11 @@ func (s *Store) writeBackup(ctx context.Context, w io.Writer, keysOnly bool) err
 
 // warn logs a warning. A store from Attach has no logger of its own, and uses the default one.
 func (s *Store) warn(message string) {
-	if s.host == nil {
+	if s.recorder == nil {
 		slog.Warn(message)
 		return
 	}
-	s.host.log.Warn(message)
+	s.recorder.log.Warn(message)
 }
 
 // RestoreOptions are the settings of Restore.
@@ -156,16 +155,5 @@ func (s *Store) checkProtectable() error {
 	if s.host == nil {
 		return nil
 	}
-	for _, f := range s.host.opts.Frontends {
-		if f.Groups == nil || !f.hasEndpoint(Endpoint{Name: "client"}) {
-			continue
-		}
-		users := f.Groups(s.host.opts)
-		protects := func(name string) bool { return name == s.group.Name() || s.host.hasUsers(s.host.hosted(name)) }
-		if !slices.ContainsFunc(users, protects) {
-			return &InvalidError{Field: "group", Problem: fmt.Sprintf("the backup's users would not protect %q, "+
-				"because only those of %q count; add a user there first, or set KeysOnly", s.group.Name(), users)}
-		}
-	}
-	return nil
+	return s.host.checkProtectable(s.group.Name())
 }

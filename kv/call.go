@@ -3,6 +3,7 @@ package kv
 import (
 	"context"
 	"errors"
+	"log/slog"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/limits/budget"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
@@ -43,8 +44,8 @@ func (s *Store) begin(ctx context.Context, c *call, verb rpc.Verb, access monito
 	c.hold = hold
 	c.own.Verb = verb
 	c.own.Port = monitor.Embedded
-	if !fromPort && s.host != nil {
-		c.own.Counters = s.host.monitor.Counters
+	if !fromPort && s.recorder != nil {
+		c.own.Counters = s.recorder.monitor.Counters
 		s.meter.Begin(&c.reading, access)
 	}
 }
@@ -53,7 +54,7 @@ func (s *Store) begin(ctx context.Context, c *call, verb rpc.Verb, access monito
 func (s *Store) beginRead(ctx context.Context, c *call, verb rpc.Verb) {
 	s.begin(ctx, c, verb, monitor.Reads)
 	if c.embedded() {
-		c.own.Begin(ctx, s.host.observer, 0)
+		c.own.Begin(ctx, s.recorder.observer, 0)
 	}
 }
 
@@ -62,14 +63,14 @@ func (s *Store) beginRead(ctx context.Context, c *call, verb rpc.Verb) {
 func (s *Store) beginWrite(ctx context.Context, c *call, verb rpc.Verb) {
 	s.begin(ctx, c, verb, monitor.Writes)
 	c.session = session.Of(ctx)
-	if s.host == nil {
+	if s.recorder == nil {
 		return
 	}
 	if !c.embedded() {
 		c.port = observe.From(ctx)
 	}
 	if c.port == nil {
-		c.own.Begin(ctx, s.host.observer, 0)
+		c.own.Begin(ctx, s.recorder.observer, 0)
 	}
 }
 
@@ -128,13 +129,22 @@ func (s *Store) waitForReadLevelTimed(ctx context.Context, c *call, level ReadLe
 	return err
 }
 
+// recorder is where the calls of a host's stores and logs are counted, timed and audited.
+type recorder struct {
+	observer *observe.Observer
+	monitor  *monitor.Monitor
+	log      *slog.Logger
+	// traces is set if the host has a Tracer.
+	traces bool
+}
+
 // administer runs and records an administrative change that the embedding program makes, other than
-// a store's entry. h may be nil.
-func (h *Host) administer(ctx context.Context, verb rpc.Verb, group, what string, change func() error) error {
-	if h == nil || observe.From(ctx) != nil {
+// a store's entry. r may be nil.
+func (r *recorder) administer(ctx context.Context, verb rpc.Verb, group, what string, change func() error) error {
+	if r == nil || observe.From(ctx) != nil {
 		return change()
 	}
-	return h.recordChange(ctx, verb, group, what, func(c *observe.Call) error {
+	return r.recordChange(ctx, verb, group, what, func(c *observe.Call) error {
 		if err := c.Admit(); err != nil {
 			return err
 		}
@@ -143,11 +153,11 @@ func (h *Host) administer(ctx context.Context, verb rpc.Verb, group, what string
 }
 
 // recordChange is administer for a change that decides itself whether a full audit log refuses it.
-func (h *Host) recordChange(
+func (r *recorder) recordChange(
 	ctx context.Context, verb rpc.Verb, group, what string, change func(*observe.Call) error,
 ) error {
 	c := observe.Call{Port: monitor.Embedded, Verb: verb, Waits: true}
-	c.Begin(ctx, h.observer, 0)
+	c.Begin(ctx, r.observer, 0)
 	c.Audit()
 	c.Enter(observe.Serve)
 	err := change(&c)

@@ -1,16 +1,12 @@
 package kv
 
 import (
+	"cmp"
 	"fmt"
 	"log/slog"
-	"sync"
 
-	"github.com/ledgerkv/ledgerkv/internal/base/fs"
-	"github.com/ledgerkv/ledgerkv/internal/base/memlimit"
-	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
+	"github.com/ledgerkv/ledgerkv/internal/host/engines"
 	"github.com/ledgerkv/ledgerkv/statemachine"
-	"github.com/ledgerkv/ledgerkv/statemachine/btree"
-	"github.com/ledgerkv/ledgerkv/statemachine/pebble"
 )
 
 // EngineKind names a storage engine. The replicas of a group may use different engines.
@@ -42,49 +38,19 @@ type EngineOptions struct {
 	// Logger receives Pebble's log messages. Default: slog.Default(). A slow log handler does not
 	// block an engine; see node.Options.Logger.
 	Logger *slog.Logger
-
-	// disk, if set, replaces the operating system's files.
-	disk pebbleDisk
-	// memTableBytes, mergeBytes and cacheGrowthBytes are those of pebble.Options.
-	memTableBytes, mergeBytes, cacheGrowthBytes int64
-	// watches, if set, is the memory for the changes that the machines keep for their watchers. Each may use watchBytes.
-	watches    *memlimit.Pool
-	watchBytes int
-	// meter, if set, counts the memory of the machines.
-	meter *kvmachine.Meter
-}
-
-// pebbleDisk is a node's file system that can also hold Pebble's files, as in package kvtest.
-type pebbleDisk interface{ ConfigurePebble(*pebble.Options) }
-
-// pebbleStore is a *pebble.Store. If Factory named that type, the compiler would instantiate Pebble's
-// generic types again in every package that uses kv, which takes seconds each time.
-type pebbleStore interface {
-	Drop(group, epoch uint64) error
-	Epochs(group uint64) ([]uint64, error)
-	Stop()
-	Waits() error
-	Scrub() func() (int, error)
-	Close() error
 }
 
 // Factory opens the state machines of a node's key-value stores. It implements
 // statemachine.Factory, and is safe for concurrent use.
-type Factory struct {
-	kind EngineKind
-	opts EngineOptions
-
-	mu     sync.Mutex
-	store  pebbleStore // opened on first use, by which time the node has locked its directory
-	closed bool
-}
+type Factory struct{ engines engines.Factory }
 
 var (
-	_ statemachine.Factory   = (*Factory)(nil)
-	_ statemachine.Stopper   = (*Factory)(nil)
-	_ statemachine.Waiter    = (*Factory)(nil)
-	_ statemachine.Scrubber  = (*Factory)(nil)
-	_ statemachine.Discarder = (*Factory)(nil)
+	_ statemachine.Factory      = (*Factory)(nil)
+	_ statemachine.Stopper      = (*Factory)(nil)
+	_ statemachine.Waiter       = (*Factory)(nil)
+	_ statemachine.Scrubber     = (*Factory)(nil)
+	_ statemachine.Discarder    = (*Factory)(nil)
+	_ statemachine.Checkpointer = (*Factory)(nil)
 )
 
 // NewFactory returns a [Factory] for the given kind of engine. It does not open the engine yet.
@@ -98,174 +64,73 @@ func NewFactory(kind EngineKind, opts EngineOptions) (*Factory, error) {
 	if kind == Pebble && opts.Dir == "" {
 		return nil, fmt.Errorf("kv: EngineOptions.Dir is required for the engine %q", kind)
 	}
-	if opts.Logger == nil {
-		opts.Logger = slog.Default()
-	}
-	if kind == Pebble && opts.disk == nil {
-		opts.Dir = fs.Resolve(nil, opts.Dir)
-		pebble.MakeRoom(opts.Dir)
-	}
-	return &Factory{kind: kind, opts: opts}, nil
+	f := new(Factory)
+	f.engines.Init(engines.Options{
+		Kind: engines.Kind(kind), Dir: opts.Dir, CacheBytes: opts.CacheBytes, Logger: cmp.Or(opts.Logger, slog.Default()),
+	})
+	return f, nil
 }
 
 // Open opens the state machine of one store; see [statemachine.Factory]. With Pebble, Open fails if
 // that state machine is already open.
 func (f *Factory) Open(at statemachine.Place) (statemachine.Machine, error) {
-	if f.kind == BTree {
-		return f.newMachine(btree.New()), nil
-	}
-	store, err := f.shared()
-	if err != nil {
-		return nil, err
-	}
-	engine, err := store.(*pebble.Store).Engine(at.Group, at.Epoch)
-	if err != nil {
-		return nil, err
-	}
-	return f.newMachine(engine), nil
-}
-
-func (f *Factory) newMachine(engine statemachine.Engine) *kvmachine.Machine {
-	m := kvmachine.NewMachine(engine)
-	if f.opts.meter != nil {
-		f.opts.meter.Count(m)
-	}
-	if f.opts.watches != nil {
-		kvmachine.ShareWatchWindow(m, f.opts.watchBytes, f.opts.watches)
-	}
-	return m
+	return f.engines.Open(at)
 }
 
 // Drop deletes a state machine's data; see statemachine.Factory.
-func (f *Factory) Drop(at statemachine.Place) error {
-	if f.kind == BTree {
-		return nil
-	}
-	store, err := f.shared()
-	if err != nil {
-		return err
-	}
-	return store.Drop(at.Group, at.Epoch)
-}
+func (f *Factory) Drop(at statemachine.Place) error { return f.engines.Drop(at) }
 
 // Epochs returns the numbers of the copies of a group's state that are in the Pebble database.
 // These numbers are called epochs; see [statemachine.Place]. With the BTree engine, Epochs returns
 // nil.
-func (f *Factory) Epochs(group uint64, _ string) ([]uint64, error) {
-	if f.kind == BTree {
-		return nil, nil
-	}
-	store, err := f.shared()
-	if err != nil {
-		return nil, err
-	}
-	return store.Epochs(group)
-}
-
-// shared returns the Pebble store of all groups, opened by the first call. It fails for any other engine,
-// so that one which a method does not handle is never taken for Pebble.
-func (f *Factory) shared() (pebbleStore, error) {
-	if f.kind != Pebble {
-		return nil, fmt.Errorf("kv: unknown engine %q, expected a Factory from NewFactory", string(f.kind))
-	}
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.closed {
-		return nil, statemachine.ErrClosed
-	}
-	if f.store == nil {
-		store, err := pebble.Open(f.opts.Dir, f.pebbleOptions())
-		if err != nil {
-			return nil, err
-		}
-		f.store = store
-	}
-	return f.store, nil
-}
-
-func (f *Factory) pebbleOptions() pebble.Options {
-	opts := pebble.Options{CacheBytes: f.opts.CacheBytes, MemTableBytes: f.opts.memTableBytes, Logger: f.opts.Logger}
-	opts.MergeBytes = f.opts.mergeBytes
-	opts.CacheGrowthBytes = f.opts.cacheGrowthBytes
-	if f.opts.disk != nil {
-		f.opts.disk.ConfigurePebble(&opts)
-	}
-	return opts
+func (f *Factory) Epochs(group uint64, name string) ([]uint64, error) {
+	return f.engines.Epochs(group, name)
 }
 
 // Discard closes the Pebble database and renames its directory, so that the node can rebuild
 // damaged stores in an empty database; see [statemachine.Discarder].
-func (f *Factory) Discard() error {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.kind != Pebble {
-		return nil
-	}
-	if f.store != nil {
-		_ = f.store.Close() // It reports the damage again.
-		f.store = nil
-	}
-	return pebble.SetAside(f.opts.Dir, f.pebbleOptions())
-}
+func (f *Factory) Discard() error { return f.engines.Discard() }
 
 // HasDiscarded reports whether RemoveDiscarded has anything to delete; see statemachine.Discarder.
-func (f *Factory) HasDiscarded() bool {
-	return f.kind == Pebble && pebble.HasAside(f.opts.Dir, f.pebbleOptions())
-}
+func (f *Factory) HasDiscarded() bool { return f.engines.HasDiscarded() }
 
 // RemoveDiscarded deletes the directories that Discard has renamed; see statemachine.Discarder.
-func (f *Factory) RemoveDiscarded() error {
-	if f.kind != Pebble {
-		return nil
-	}
-	return pebble.RemoveAside(f.opts.Dir, f.pebbleOptions())
-}
+func (f *Factory) RemoveDiscarded() error { return f.engines.RemoveDiscarded() }
 
 // Stop keeps a full disk from blocking the node's shutdown; see [statemachine.Stopper]. After Stop,
 // a write to Pebble that has to wait for a resource, such as disk space, fails with
 // [statemachine.ErrClosed].
-func (f *Factory) Stop() {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.store != nil {
-		f.store.Stop()
-	}
-}
+func (f *Factory) Stop() { f.engines.Stop() }
 
 // Waits returns an error while Pebble is blocked for lack of disk space or another resource; see
 // statemachine.Waiter.
-func (f *Factory) Waits() error {
-	if !f.mu.TryLock() { // The store is being opened or closed, so no machine is waiting.
-		return nil
-	}
-	defer f.mu.Unlock()
-	if f.store == nil || f.closed {
-		return nil
-	}
-	return f.store.Waits()
-}
+func (f *Factory) Waits() error { return f.engines.Waits() }
 
 // Scrub returns a function that checks Pebble's files for corruption. Each call of the function
 // checks the next part of the files; see [statemachine.Scrubber].
-func (f *Factory) Scrub() (next func() (int, error)) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.store == nil {
-		return func() (int, error) { return 0, nil }
-	}
-	return f.store.Scrub()
-}
+func (f *Factory) Scrub() (next func() (int, error)) { return f.engines.Scrub() }
 
 // Close flushes and closes the Pebble database that the groups share. Close the node first.
-func (f *Factory) Close() error {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.closed {
-		return nil
-	}
-	f.closed = true
-	if f.store == nil {
-		return nil
-	}
-	return f.store.Close()
+func (f *Factory) Close() error { return f.engines.Close() }
+
+// PrefersCheckpoint reports whether a store is on Pebble and holds at least 64 MiB; see
+// [statemachine.Checkpointer].
+func (f *Factory) PrefersCheckpoint(m statemachine.Machine) bool {
+	return f.engines.PrefersCheckpoint(m)
+}
+
+// Checkpoint links a store's Pebble files into dir; see statemachine.Checkpointer.
+func (f *Factory) Checkpoint(m statemachine.Machine, dir string) (applied statemachine.Index, bytes uint64, err error) {
+	return f.engines.Checkpoint(m, dir)
+}
+
+// OpenCheckpoint reads a checkpoint, whichever engine the factory has; see statemachine.Checkpointer.
+// It works on a zero Factory too.
+func (f *Factory) OpenCheckpoint(dir string) (statemachine.Image, error) {
+	return f.engines.OpenCheckpoint(dir)
+}
+
+// ScrubCheckpoint checks a checkpoint's files for damage; see statemachine.Checkpointer.
+func (f *Factory) ScrubCheckpoint(dir string) (next func() (int, error)) {
+	return f.engines.ScrubCheckpoint(dir)
 }

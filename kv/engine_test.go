@@ -47,7 +47,7 @@ func TestPebbleMachinesSurviveARestart(t *testing.T) {
 		m, err := f.Open(at)
 		require.NoError(t, err)
 		for range i + 1 {
-			apply(t, m.(*kvmachine.Machine), kvmachine.AppendPut(nil, b("a"), b("1")))
+			apply(t, m.(*kvmachine.Machine), kvmachine.AppendPut(nil, []byte("a"), []byte("1")))
 		}
 		require.NoError(t, m.Flush())
 		require.Equal(t, m.Applied(), m.Durable())
@@ -59,7 +59,7 @@ func TestPebbleMachinesSurviveARestart(t *testing.T) {
 	m, err := f.Open(there)
 	require.NoError(t, err)
 	require.Equal(t, statemachine.Index(2), m.Applied())
-	got, err := m.(*kvmachine.Machine).Get(b("a"), model.Latest)
+	got, err := m.(*kvmachine.Machine).Get([]byte("a"), model.Latest)
 	require.NoError(t, err)
 	require.Equal(t, uint64(2), got.Item.Version, "groups don't see each other")
 	require.NoError(t, m.Close())
@@ -86,7 +86,7 @@ func TestBTreeMachinesKeepNothingOnDisk(t *testing.T) {
 	f := factory(t, kv.BTree, dir)
 	m, err := f.Open(statemachine.Place{Group: 1, Epoch: 1, Dir: dir})
 	require.NoError(t, err)
-	apply(t, m.(*kvmachine.Machine), kvmachine.AppendPut(nil, b("a"), b("1")))
+	apply(t, m.(*kvmachine.Machine), kvmachine.AppendPut(nil, []byte("a"), []byte("1")))
 	require.NoError(t, m.Flush())
 	require.Equal(t, statemachine.Index(0), m.Durable())
 	epochs, err := f.Epochs(1, dir)

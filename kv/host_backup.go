@@ -36,13 +36,13 @@ const (
 // uncommitted entries. Backup fails with ErrClosed if the host closes. For other errors, see
 // [archive.Archive.Backup].
 func (h *Host) Backup(ctx context.Context, a *archive.Archive, opts archive.BackupOptions) (archive.Result, error) {
-	if h.closing.ctx.Err() != nil {
+	if h.life.Closing().Err() != nil {
 		return archive.Result{}, ErrClosed
 	}
 	open, cancel := context.WithCancel(ctx)
 	defer cancel()
-	defer context.AfterFunc(h.closing.ctx, cancel)()
-	source := &export.Source{Node: h.Node(), Cluster: h.clusterName(), Groups: h.exportedGroups()}
+	defer context.AfterFunc(h.life.Closing(), cancel)()
+	source := &export.Source{Node: h.Node(), Cluster: h.clusterName(), Groups: h.groups.Exported()}
 	defer source.Close()
 	source.AllowUnconfirmed = opts.AllowUnconfirmed
 	result, err := a.Backup(open, source, opts)
@@ -59,7 +59,7 @@ func (h *Host) Backup(ctx context.Context, a *archive.Archive, opts archive.Back
 			err = errors.Join(err, resumeErr)
 		}
 	}
-	if err != nil && h.closing.ctx.Err() != nil {
+	if err != nil && h.life.Closing().Err() != nil {
 		err = ErrClosed
 	}
 	return result, err
@@ -68,14 +68,6 @@ func (h *Host) Backup(ctx context.Context, a *archive.Archive, opts archive.Back
 // mayInheritArchive reports whether the continuous backups may take the archive over from an ancestor.
 func (h *Host) mayInheritArchive() bool {
 	return h.Options().Archive.Storage != nil && h.Node().Timeline() != 0 && !h.Node().Rehearsal()
-}
-
-// exportedGroups returns the groups of this node, as a backup reads them.
-func (h *Host) exportedGroups() (groups []export.Group) {
-	for _, g := range h.Groups() {
-		groups = append(groups, export.Group{ID: g.ID, Name: g.Name, Replica: g.Group, Err: g.Err})
-	}
-	return groups
 }
 
 func (h *Host) clusterName() string { return cmp.Or(h.opts.Node.Cluster, "ledgerkv") }

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
@@ -39,33 +38,15 @@ var (
 	ErrNoCatalog = node.ErrNoCatalog
 )
 
-// groupPoll is how often CreateGroup and DropGroup check whether this host has followed the catalog.
-const groupPoll = 5 * time.Millisecond
-
-// dropPoll is how often CreateGroup checks whether the group was dropped or moved before it was opened. That is
-// rare, and the check lists all groups.
-const dropPoll = 500 * time.Millisecond
-
 // Cluster returns the cluster's ID, nodes and groups, with all changes that were completed before the call. If
 // the catalog has no quorum until ctx is done, it returns what this node knows, and ErrNoCatalog.
 func (h *Host) Cluster(ctx context.Context) (ClusterInfo, error) {
-	n, err := h.runningNode()
+	n, err := h.life.RunningNode()
 	if err != nil {
 		return ClusterInfo{}, err
 	}
 	_, err = n.ReadCluster(ctx)
 	return clusterinfo.Of(n), err
-}
-
-// runningNode returns the node, once the host follows the catalog.
-func (h *Host) runningNode() (*node.Node, error) {
-	switch {
-	case h.closing.ctx.Err() != nil:
-		return nil, ErrClosed
-	case !h.following.Load():
-		return nil, fmt.Errorf("kv: the host has not opened its groups yet: %w", ErrNotReady)
-	}
-	return h.Node(), nil
 }
 
 // CreateGroup creates a store or a log on the running cluster. The hosts that get a replica open it by
@@ -80,13 +61,13 @@ func (h *Host) runningNode() (*node.Node, error) {
 // After ErrUncertain the group may exist. After any other error, such as ErrGroupExists, ErrNoCatalog or an
 // *InvalidError, nothing was done.
 func (h *Host) CreateGroup(ctx context.Context, g NewGroup) (GroupInfo, error) {
-	n, err := h.runningNode()
+	n, err := h.life.RunningNode()
 	if err = cmp.Or(g.Validate(), err); err != nil {
 		return GroupInfo{}, err
 	}
 	var info GroupInfo
-	err = h.administer(ctx, rpc.VerbCreateGroup, "", observe.DescribeGroup(g), func() error {
-		if h.whyNeeded(g.Name) != "" {
+	err = h.recorder.administer(ctx, rpc.VerbCreateGroup, "", observe.DescribeGroup(g), func() error {
+		if h.groups.WhyNeeded(g.Name) != "" {
 			return fmt.Errorf("kv: %w: %q", ErrGroupExists, g.Name)
 		}
 		created, err := n.CreateGroup(ctx, h.definitionOf(g))
@@ -118,48 +99,11 @@ func (h *Host) definitionOf(g NewGroup) node.NewGroup {
 
 // awaitServing waits until a new group is open here and has a leader.
 func (h *Host) awaitServing(ctx context.Context, created node.HeldGroup) error {
-	var g HostedGroup
-	var open bool
-	listedAt := time.Now()
-	err := h.awaitGroups(ctx, func() bool {
-		g = h.hosted(created.Name)
-		open = g.ID == created.ID && g.Group != nil
-		if open {
-			return true
-		}
-		if time.Since(listedAt) < dropPoll {
-			return false
-		}
-		listedAt = time.Now()
-		return !slices.ContainsFunc(h.Node().Cluster().Groups, func(c node.ClusterGroup) bool {
-			_, member := c.Members.Member(h.Node().ID())
-			return c.ID == created.ID && member
-		})
-	})
-	if !open {
-		return errors.Join(cmp.Or(err, ErrGroupDropped), g.Err)
+	g, err := h.groups.AwaitOpen(ctx, created)
+	if err != nil {
+		return err
 	}
-	return groupReplica{Group: kvmachine.Group{Group: g.Group}}.waitForReadLevel(ctx, Linearizable)
-}
-
-// awaitGroups waits until done returns true. The frontends then know the groups that it has seen.
-func (h *Host) awaitGroups(ctx context.Context, done func() bool) error {
-	for {
-		if h.publishing.TryLock() {
-			finished := done()
-			h.publishing.Unlock()
-			if finished {
-				return nil
-			}
-		}
-		select {
-		case <-time.After(groupPoll):
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-h.closing.ctx.Done():
-			return ErrClosed
-		}
-	}
+	return groupReplica{Group: kvmachine.Group{Group: g}}.waitForReadLevel(ctx, Linearizable)
 }
 
 // DropGroup removes a group and all its data from the cluster. It blocks until the group can commit no more
@@ -171,18 +115,18 @@ func (h *Host) awaitGroups(ctx context.Context, done func() bool) error {
 // the store with the users, and a group that a Frontend depends on. After ErrUncertain, repeat the call. After
 // any other error, such as ErrNoGroup or ErrNoCatalog, nothing was done.
 func (h *Host) DropGroup(ctx context.Context, name string) error {
-	n, err := h.runningNode()
+	n, err := h.life.RunningNode()
 	if err != nil {
 		return err
 	}
-	return h.administer(ctx, rpc.VerbDropGroup, "", fmt.Sprintf("%.80q", name), func() error {
+	return h.recorder.administer(ctx, rpc.VerbDropGroup, "", fmt.Sprintf("%.80q", name), func() error {
 		return h.dropGroup(ctx, n, name)
 	})
 }
 
 func (h *Host) dropGroup(ctx context.Context, n *node.Node, name string) error {
 	local := h.hosted(name)
-	why := h.whyNeeded(name)
+	why := h.groups.WhyNeeded(name)
 	if h.hasUsers(local) {
 		why = "it holds the users"
 	}
@@ -208,39 +152,19 @@ func (h *Host) dropGroup(ctx context.Context, n *node.Node, name string) error {
 	if err != nil || local.Group == nil {
 		return err
 	}
-	err = h.awaitGroups(ctx, func() bool { return h.hosted(name).ID != local.ID })
+	err = h.groups.AwaitGone(ctx, name, local.ID)
 	return partlyDone("the group was dropped, but this node still lists it", err)
-}
-
-// whyNeeded returns why the host's settings rule out dropping a group, or "".
-func (h *Host) whyNeeded(name string) string {
-	lowest := slices.MinFunc(h.opts.Groups, func(a, b GroupOptions) int { return cmp.Compare(a.ID, b.ID) })
-	switch {
-	case name == h.opts.Groups[0].Name || name == lowest.Name:
-		return "it is the cluster's first group"
-	case slices.ContainsFunc(h.opts.Groups, func(g GroupOptions) bool { return g.Name == name && g.Required }):
-		return "it is required by the node's settings"
-	case h.frontendNeeds(name):
-		return "it holds the users or the data of one of the node's ports"
-	}
-	return ""
-}
-
-func (h *Host) frontendNeeds(name string) bool {
-	return slices.ContainsFunc(h.opts.Frontends, func(f Frontend) bool {
-		return f.Groups != nil && slices.Contains(f.Groups(h.opts), name)
-	})
 }
 
 // hasUsers reports whether g is a declared store with users. A port never takes them from another store.
 func (h *Host) hasUsers(g HostedGroup) bool {
-	return g.Store != nil && h.declares(g.ID) && kvmachine.AccessOf(g.Group).AuthEnabled()
+	return g.Store != nil && h.groups.Declares(g.ID) && kvmachine.AccessOf(g.Group).AuthEnabled()
 }
 
 // revokeRights removes the rules that name a group from all roles, and reports whether it has removed any.
 func (h *Host) revokeRights(ctx context.Context, name string) (revoked bool, _ error) {
 	for _, g := range h.Groups() {
-		if g.Engine == "" || (h.whyNeeded(g.Name) == "" && !h.hasUsers(g)) {
+		if g.Engine == "" || (h.groups.WhyNeeded(g.Name) == "" && !h.hasUsers(g)) {
 			continue
 		}
 		if g.Store == nil {

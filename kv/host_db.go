@@ -10,6 +10,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/api/handle"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
+	"github.com/ledgerkv/ledgerkv/internal/host/hosted"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/statemachine"
@@ -27,33 +28,36 @@ import (
 // for good once that is dropped, with an error that also matches ErrGroupDropped. Call DB again for a new store of the
 // same name. A new handle's [Update] counts as one call: if the store is replaced before it commits, it runs again on
 // the new one.
-func (h *Host) DB(name string) DB { return h.stores.handles.Handle(name, nil) }
+func (h *Host) DB(name string) DB { return h.router.DB(name) }
 
-// Replica implements handle.Host.
-func (s *hostStores) Replica(name string) *handle.Replica {
-	found, _ := s.open.Load(name)
-	store, _ := found.(*Store)
-	if store == nil || isDropped(store.group) {
-		return nil
-	}
-	// Open the client even if the replica is usable: a node forgets its peers' ports when it is removed.
-	hasClient := s.ensureClient() == nil
-	if hasClient && (!isMember(store.group) || kvmachine.IsNew(store.group)) {
-		return nil
-	}
-	r := &yieldingReplica{groupReplica: store.replica.(groupReplica), stores: s}
-	view := *store
+// EachStore calls run, on a goroutine of its own, for each store of which this node has a replica that has caught up.
+// That includes the stores of HostOptions.Groups, and those that arrive later. db is as from [Host.DB]. Use EachStore
+// to run workers; see docs/guides/tenants.md. A node can also serve stores that it doesn't hold, and requests don't
+// wait for run.
+//
+// The context of run is canceled when the store leaves this node or is dropped, or the node is removed from the
+// cluster, and its error is then ignored. Any other error, or a panic, is logged, and run is called again with backoff.
+// After it has returned nil, it is called again only for a new replica. Calls for the same name never overlap.
+//
+// EachStore blocks until ctx is done or the host closes, and until all calls of run have returned. It returns ctx's
+// error or ErrClosed. Close waits for it as for [Store.WhileOpen].
+func (h *Host) EachStore(ctx context.Context, run func(ctx context.Context, name string, db DB) error) error {
+	return h.router.EachStore(ctx, run)
+}
+
+// asReplica returns a copy of the store for the handles of Host.DB.
+func (s *Store) asReplica(others remotes) *handle.Replica {
+	r := &yieldingReplica{groupReplica: s.replica.(groupReplica), others: others}
+	view := *s
 	view.replica = r
 	view.serveLocalReads()
 	return &handle.Replica{
-		Store: &view, ID: uint64(store.group.ID()), Unable: r.unable, Guard: fault.NewAlarm(keepUpInterval, r.check).Guard,
+		Store: &view, ID: uint64(s.group.ID()), Unable: r.unable, Guard: fault.NewAlarm(keepUpInterval, r.check).Guard,
 	}
 }
 
-func isMember(g *node.Group) bool {
-	_, member := g.Self()
-	return member
-}
+// remotes says whether calls can go to other nodes.
+type remotes interface{ HasRemotes() bool }
 
 // yieldInterval is how often a call that waits for a replica checks whether to go to another node.
 const yieldInterval = 100 * time.Millisecond
@@ -64,13 +68,13 @@ var errRemoved = fmt.Errorf("%w: it is no longer a member of its group", ErrBehi
 // its group hears of no leader again, and stays open if its node is leaving the cluster.
 type yieldingReplica struct {
 	groupReplica
-	stores *hostStores
+	others remotes
 }
 
 // check returns why calls that need the leader should go to another node, or nil.
 func (r *yieldingReplica) check() error {
 	err := cmp.Or(r.KeepingUp(), kvmachine.Readable(r.Group.Group))
-	if err == nil && !isMember(r.Group.Group) {
+	if err == nil && !hosted.IsMember(r.Group.Group) {
 		err = errRemoved
 	}
 	if err == nil || !r.unable(err) {
@@ -95,12 +99,12 @@ func (r *yieldingReplica) unable(err error) bool {
 	if err == ErrNotFound {
 		return false
 	}
-	if errors.Is(err, ErrGroupDropped) || isDropped(r.Group.Group) {
+	if errors.Is(err, ErrGroupDropped) || hosted.IsDropped(r.Group.Group) {
 		return true
 	}
 	_, failed := errors.AsType[*FailedError](err)
 	ofReplica := failed || slices.ContainsFunc(replicaErrors, func(target error) bool { return errors.Is(err, target) })
-	return ofReplica && r.stores.ensureClient() == nil
+	return ofReplica && r.others.HasRemotes()
 }
 
 func (r *yieldingReplica) propose(

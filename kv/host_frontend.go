@@ -3,12 +3,10 @@ package kv
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"net"
 	"slices"
 
-	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/internal/base/listen"
 )
 
@@ -84,16 +82,22 @@ func (e *ListenError) Unwrap() error { return e.Err }
 
 // Addr returns the advertised address (see [Endpoint]) of the named endpoint, such as "client",
 // "admin" or "etcd". It returns "" if the host has no such endpoint.
-func (h *Host) Addr(endpoint string) string { return h.addrs[endpoint] }
+func (h *Host) Addr(endpoint string) string { return h.ports.Addr(endpoint) }
 
 // Servers returns the servers of the frontends that have been started, in the order of
 // HostOptions.Frontends.
-func (h *Host) Servers() []FrontendServer { return slices.Clone(h.servers) }
+func (h *Host) Servers() []FrontendServer {
+	var servers []FrontendServer
+	for _, s := range h.ports.Servers() {
+		servers = append(servers, s)
+	}
+	return servers
+}
 
 // Failed returns a channel that receives an error if a [Frontend] unexpectedly stops serving a
 // port. While one error is waiting in the channel, further errors are only logged. The host keeps
 // running, so close it yourself if your program needs the port.
-func (h *Host) Failed() <-chan error { return h.failed }
+func (h *Host) Failed() <-chan error { return h.ports.Failed() }
 
 // startFrontends binds all ports before it starts any server, so that each knows every address.
 func (h *Host) startFrontends() error {
@@ -106,64 +110,22 @@ func (h *Host) startFrontends() error {
 				return &ListenError{Name: e.Name, Address: e.Address, Err: err}
 			}
 		}
-		h.listeners[e.Name], h.addrs[e.Name] = l, cmp.Or(e.Advertise, l.Addr().String())
+		h.ports.AddListener(e.Name, l, e.Advertise)
 	}
-	h.opts.Node.Client = cmp.Or(h.opts.Node.Client, h.addrs["client"])
+	h.opts.Node.Client = cmp.Or(h.opts.Node.Client, h.Addr("client"))
 	for _, f := range h.opts.Frontends {
 		s, err := f.Start(h)
 		if err != nil {
 			return err
 		}
-		h.servers = append(h.servers, s)
+		h.ports.AddServer(s)
 	}
 	for i, f := range h.opts.Frontends {
 		for _, e := range f.Endpoints {
-			h.jobs.Go(func() { h.serve(h.servers[i], e.Name) })
+			h.ports.Serve(h.ports.Servers()[i], e.Name)
 		}
 	}
 	return nil
-}
-
-func (h *Host) serve(s FrontendServer, endpoint string) {
-	err := fault.Call(func() error { return s.Serve(endpoint, h.listeners[endpoint]) })
-	if err == nil || h.closing.ctx.Err() != nil {
-		return
-	}
-	h.log.Error("a port has failed", "port", endpoint, "err", err)
-	select {
-	case h.failed <- fmt.Errorf("kv: serving the %s port: %w", endpoint, err):
-	default:
-	}
-}
-
-func (h *Host) updateFrontends() error {
-	for _, s := range h.servers {
-		if err := fault.Call(s.Update); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func (h *Host) shutDownFrontends() {
-	ctx, cancel := context.WithTimeout(h.graceful.ctx, requestTimeout)
-	defer cancel()
-	for _, s := range slices.Backward(h.servers) { // a later one may depend on an earlier one
-		if err := s.Shutdown(ctx); err != nil {
-			h.log.Warn("some requests were interrupted", "err", err)
-		}
-	}
-}
-
-func (h *Host) closeFrontends() error {
-	var errs []error
-	for _, s := range slices.Backward(h.servers) {
-		errs = append(errs, s.Close())
-	}
-	for _, l := range h.listeners {
-		_ = listen.Close(l) // already closed if it was served
-	}
-	return errors.Join(errs...)
 }
 
 func endpoints(frontends []Frontend) (all []Endpoint) {
@@ -180,4 +142,20 @@ func closeListeners(frontends []Frontend) {
 			_ = listen.Close(e.Listener) // the caller reports why the host does not start
 		}
 	}
+}
+
+// checkProtectable implements storeHost.
+func (h *Host) checkProtectable(store string) error {
+	for _, f := range h.opts.Frontends {
+		if f.Groups == nil || !f.hasEndpoint(Endpoint{Name: "client"}) {
+			continue
+		}
+		users := f.Groups(h.opts)
+		protects := func(name string) bool { return name == store || h.hasUsers(h.hosted(name)) }
+		if !slices.ContainsFunc(users, protects) {
+			return &InvalidError{Field: "group", Problem: fmt.Sprintf("the backup's users would not protect %q, "+
+				"because only those of %q count; add a user there first, or set KeysOnly", store, users)}
+		}
+	}
+	return nil
 }

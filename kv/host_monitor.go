@@ -68,7 +68,7 @@ func (h *Host) startMonitor() {
 	n := &h.opts.Node
 	opts := monitor.Options{
 		ID: n.ID, Cluster: n.Cluster, Peer: h.opts.peerAddress(), Dir: n.Dir, FS: n.FS, TLS: n.TLS, Logger: h.log,
-		Memory: h.memory.report, Voters: n.Voters,
+		Memory: h.memory.Report, Voters: n.Voters,
 	}
 	for _, g := range h.opts.Groups {
 		opts.Groups = append(opts.Groups, monitor.Group{ID: g.ID, Name: g.Name})

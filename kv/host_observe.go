@@ -73,9 +73,10 @@ func (h *Host) ReopenAuditLog() error {
 type hostInternals struct{ Observer *observe.Observer }
 
 // Internal is for LedgerKV's own packages. Its result may change in any release.
-func (h *Host) Internal() hostInternals { return hostInternals{Observer: h.observer} }
+func (h *Host) Internal() hostInternals { return hostInternals{Observer: h.recorder.observer} }
 
-func (h *Host) newObserver() {
+// newObserver also creates the audit log, if there is one.
+func (h *Host) newObserver() *observe.Observer {
 	o := h.opts.Observe
 	if path := o.AuditLog; path != "" {
 		if !filepath.IsAbs(path) {
@@ -88,7 +89,7 @@ func (h *Host) newObserver() {
 	if o.Tracer != nil {
 		opts.Trace = o.Tracer.catching(&fault.Callback{Name: "ObserveOptions.Tracer", Log: h.log}).begin
 	}
-	h.observer = observe.New(opts)
+	return observe.New(opts)
 }
 
 // catching returns a Tracer that logs a panic. A request does not depend on its trace.

@@ -14,6 +14,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
 	"github.com/ledgerkv/ledgerkv/internal/base/logging"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
+	"github.com/ledgerkv/ledgerkv/internal/host/memory"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/raft"
 	"github.com/ledgerkv/ledgerkv/statemachine"
@@ -130,8 +131,8 @@ func (o HostOptions) Validate() error {
 	if o.CacheBytes != 0 && o.CacheBytes < 1<<20 {
 		p.addf("Options.CacheBytes is %d, expected at least %d", o.CacheBytes, 1<<20)
 	}
-	if o.MemoryLimit > 0 && o.MemoryLimit < minMemoryLimit {
-		p.addf("Options.MemoryLimit is %d, expected at least %d bytes", o.MemoryLimit, minMemoryLimit)
+	if o.MemoryLimit > 0 && o.MemoryLimit < memory.MinLimit {
+		p.addf("Options.MemoryLimit is %d, expected at least %d bytes", o.MemoryLimit, memory.MinLimit)
 	}
 	o.validateGroups(&p)
 	o.validateFrontends(&p)

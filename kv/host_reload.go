@@ -28,7 +28,7 @@ import (
 func (h *Host) Reload(opts HostOptions) (restart []string, err error) {
 	h.reloading.Lock()
 	defer h.reloading.Unlock()
-	if h.closing.ctx.Err() != nil {
+	if h.life.Closing().Err() != nil {
 		return nil, ErrClosed
 	}
 	if err := opts.Validate(); err != nil {
@@ -38,7 +38,7 @@ func (h *Host) Reload(opts HostOptions) (restart []string, err error) {
 		opts.Node.ID = h.opts.Node.ID
 	}
 	opts.setDefaults()
-	opts.Node.Client = cmp.Or(opts.Node.Client, h.addrs["client"])
+	opts.Node.Client = cmp.Or(opts.Node.Client, h.Addr("client"))
 	next := h.Options()
 	secret := opts.reuseIdentity(&next)
 	next.takeReloadable(&opts)

@@ -16,8 +16,8 @@ func TestNewHandlesAvoidAReplicaThatOthersKnowAsDropped(t *testing.T) {
 	})
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, h.Stop()) })
-	require.ErrorIs(t, h.stores.NoteFailure(ErrNoGroup, "kv", 2), ErrGroupDropped)
-	require.NotNil(t, h.stores.Replica("kv"))
-	require.ErrorIs(t, h.stores.NoteFailure(ErrNoGroup, "kv", 1), ErrGroupDropped)
-	require.Nil(t, h.stores.Replica("kv"))
+	require.ErrorIs(t, h.router.NoteFailure(ErrNoGroup, "kv", 2), ErrGroupDropped)
+	require.NotNil(t, h.router.Replica("kv"))
+	require.ErrorIs(t, h.router.NoteFailure(ErrNoGroup, "kv", 1), ErrGroupDropped)
+	require.Nil(t, h.router.Replica("kv"))
 }

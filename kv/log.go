@@ -58,7 +58,8 @@ var (
 // argument until the call returns. Slices in results belong to the caller. [Store] describes the
 // errors that logs and stores have in common.
 type Log struct {
-	host *Host
+	host     interface{ Node() *node.Node }
+	recorder *recorder
 	// group is nil if err is set.
 	group *node.Group
 	err   error
@@ -86,7 +87,7 @@ func (h *Host) Log(name string) *Log {
 		problem := fmt.Sprintf("expected a log, found %q, which is a store or a state machine", name)
 		return &Log{err: &InvalidError{Field: "group", Problem: problem}}
 	default:
-		return &Log{host: h, group: g.Group}
+		return &Log{host: h, recorder: h.recorder, group: g.Group}
 	}
 }
 
@@ -128,7 +129,7 @@ func (l *Log) AppendWith(ctx context.Context, body []byte, opts AppendOptions) (
 		return Appended{}, l.err
 	}
 	c := l.newCall(rpc.VerbAppend)
-	c.Begin(ctx, l.host.observer, 0)
+	c.Begin(ctx, l.recorder.observer, 0)
 	defer endCall(&c, l.group.Name(), nil, &err)
 	return commitlog.Append(ctx, l.group, opts.Ack, body, c.BeginWrite())
 }
@@ -141,7 +142,7 @@ func (l *Log) AppendBatch(ctx context.Context, bodies [][]byte, opts AppendOptio
 		return nil, l.err
 	}
 	c := l.newCall(rpc.VerbAppendBatch)
-	c.Begin(ctx, l.host.observer, 0)
+	c.Begin(ctx, l.recorder.observer, 0)
 	defer endCall(&c, l.group.Name(), nil, &err)
 	return commitlog.AppendBatch(ctx, l.group, opts.Ack, bodies, c.BeginWrite())
 }
@@ -279,14 +280,14 @@ func (l *Log) Trim(ctx context.Context, first Index) (err error) {
 		return l.err
 	}
 	defer l.count(rpc.VerbTrim, &err)
-	return l.host.administer(ctx, rpc.VerbTrim, l.group.Name(), fmt.Sprintf("below %d", first), func() error {
+	return l.recorder.administer(ctx, rpc.VerbTrim, l.group.Name(), fmt.Sprintf("below %d", first), func() error {
 		return once.Repeat(ctx, func(ctx context.Context) error { return commitlog.Trim(ctx, l.group, first) })
 	})
 }
 
 // newCall returns the record of a call.
 func (l *Log) newCall(verb rpc.Verb) observe.Call {
-	return observe.Call{Port: monitor.Embedded, Verb: verb, Counters: l.host.monitor.Counters}
+	return observe.Call{Port: monitor.Embedded, Verb: verb, Counters: l.recorder.monitor.Counters}
 }
 
 // count records a call that is not timed.

@@ -9,8 +9,6 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
-	"github.com/ledgerkv/ledgerkv/internal/base/clock"
-	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/internal/serve/observe"
 	"github.com/ledgerkv/ledgerkv/internal/store/clusterinfo"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -73,12 +71,12 @@ func (s *Store) ChangeMembers(ctx context.Context, changes []MemberChange, seen 
 	if s.ownsHost {
 		return s.host.changeMembers(ctx, changes, seen) // the store is its first group
 	}
-	if err := s.host.checkAddresses(s.group, changes); err != nil {
+	if err := checkAddresses(s.host, s.group, changes); err != nil {
 		return ConfigurationEntry{}, err
 	}
 	var entry ConfigurationEntry
 	what := observe.DescribeMembers(changes)
-	err := s.host.administer(ctx, rpc.VerbChange, s.group.Name(), what, func() (err error) {
+	err := s.recorder.administer(ctx, rpc.VerbChange, s.group.Name(), what, func() (err error) {
 		entry, err = s.group.ChangeMembers(ctx, changes, seen)
 		return err
 	})
@@ -104,20 +102,20 @@ func (h *Host) ChangeMembers(ctx context.Context, changes []MemberChange) error 
 func (h *Host) changeMembers(ctx context.Context, changes []MemberChange, seen *EntryID) (ConfigurationEntry, error) {
 	var groups []*node.Group
 	for _, g := range h.Groups() {
-		if !h.declares(g.ID) {
+		if !h.groups.Declares(g.ID) {
 			continue
 		}
 		if g.Group == nil {
 			return ConfigurationEntry{}, fmt.Errorf("kv: group %q is not open on this node; nothing was done, "+
 				"change the members on another node: %w", g.Name, cmp.Or(g.Err, node.ErrNotReady))
 		}
-		if err := h.checkAddresses(g.Group, changes); err != nil {
+		if err := checkAddresses(h, g.Group, changes); err != nil {
 			return ConfigurationEntry{}, err
 		}
 		groups = append(groups, g.Group)
 	}
 	var entry ConfigurationEntry
-	err := h.administer(ctx, rpc.VerbChange, "", observe.DescribeMembers(changes), func() (err error) {
+	err := h.recorder.administer(ctx, rpc.VerbChange, "", observe.DescribeMembers(changes), func() (err error) {
 		if seen != nil {
 			entry, err = changeMembersIfSeen(ctx, h.Node(), groups, changes, seen)
 		} else if err = h.Node().ChangeMembers(ctx, changes); err == nil && len(groups) > 0 {
@@ -129,20 +127,24 @@ func (h *Host) changeMembers(ctx context.Context, changes []MemberChange, seen *
 }
 
 // checkAddresses refuses to move a member of a group to another port of the cluster. h may be nil.
-func (h *Host) checkAddresses(g *node.Group, changes []MemberChange) error {
+func checkAddresses(h storeHost, g *node.Group, changes []MemberChange) error {
 	var members []model.Member
 	for _, m := range g.Members().Configuration.Members {
 		member := model.Member{ID: string(m.ID), Peer: m.Address}
-		switch {
-		case h == nil:
-		case m.ID == h.Node().ID():
-			member.Client = h.opts.Node.Client
-		default:
-			member.Client = h.Node().ClientOf(m.ID)
+		if h != nil {
+			member.Client = h.clientAddress(m.ID)
 		}
 		members = append(members, member)
 	}
 	return clusterinfo.CheckAddresses(members, changes)
+}
+
+// clientAddress implements storeHost.
+func (h *Host) clientAddress(id NodeID) string {
+	if id == h.Node().ID() {
+		return h.opts.Node.Client
+	}
+	return h.Node().ClientOf(id)
 }
 
 // changeMembersIfSeen begins with the declared groups, because only the first one's leader can check seen. The
@@ -188,45 +190,5 @@ func (h *Host) WaitJoined(ctx context.Context) error {
 	if h.Node() == nil {
 		return errors.New("kv: Host.WaitJoined was called before Host.Open")
 	}
-	return h.acrossNodes(ctx, func(n *node.Node) error { return h.waitJoined(ctx, n) })
-}
-
-func (h *Host) waitJoined(ctx context.Context, n *node.Node) error {
-	if err := n.WaitJoined(ctx); err != nil {
-		return err
-	}
-	for {
-		groups := h.Groups()
-		i := slices.IndexFunc(groups, h.isCatchingUp)
-		if i < 0 {
-			return nil
-		}
-		if err := clock.Sleep(ctx, catchUpPoll); err != nil {
-			return fmt.Errorf("kv: group %q is catching up (gave up waiting: %w)", groups[i].Name, err)
-		}
-		if h.closing.ctx.Err() != nil {
-			return ErrClosed
-		}
-	}
-}
-
-// catchUpPoll is how often WaitJoined looks at the replicas.
-const catchUpPoll = 20 * time.Millisecond
-
-// isCatchingUp reports whether a replica can't serve yet, but will without an operator's help.
-func (h *Host) isCatchingUp(hosted HostedGroup) bool {
-	g := hosted.Group
-	if g == nil || g.Role().Err != nil || g.Removed() {
-		return false
-	}
-	if _, stuck := g.NoSpace(); stuck || g.AppendError() != nil {
-		return false
-	}
-	if err := g.Serving(); err != nil {
-		// A placed group may have lost its majority, which must not keep the node's other groups out of service.
-		return errors.Is(err, fault.ErrCatchingUp) && (g.Role().Leader != "" || !h.isPlaced(g.ID()))
-	}
-	// Until a read has succeeded, the leader may yet send a snapshot that interrupts the service.
-	_, member := g.Self()
-	return member && g.Role().Leader != "" && !h.monitor.CaughtUp(hosted.Name)
+	return h.runner.WaitJoined(ctx)
 }

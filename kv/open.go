@@ -48,9 +48,6 @@ func Open(opts Options) (*Store, error) {
 	return s, nil
 }
 
-// Host returns the host that runs the store, or nil for a store from Attach.
-func (s *Store) Host() *Host { return s.host }
-
 // AttachOptions are the settings of a store in a [GroupOptions]. Zero values mean the defaults.
 type AttachOptions struct {
 	// KeepHistory and HistoryBytes limit how long old revisions stay readable; see [Options.KeepHistory].
@@ -113,7 +110,7 @@ func (s *Store) Status(ctx context.Context) (Status, error) {
 // too many records are waiting to be written to the audit log (Options.Observe).
 func (s *Store) Transfer(ctx context.Context, to NodeID) error {
 	var err error
-	recorded := s.host.administer(ctx, rpc.VerbTransfer, s.group.Name(), "to "+string(to), func() error {
+	recorded := s.recorder.administer(ctx, rpc.VerbTransfer, s.group.Name(), "to "+string(to), func() error {
 		err = s.group.Transfer(ctx, to)
 		if err != nil && (ctx.Err() != nil || errors.Is(err, ErrClosed) || errors.As(err, new(*FailedError))) {
 			return ErrUncertain // the target may have been told to take over

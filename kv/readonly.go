@@ -13,6 +13,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
+	"github.com/ledgerkv/ledgerkv/internal/host/engines"
 	"github.com/ledgerkv/ledgerkv/internal/host/restorer"
 	"github.com/ledgerkv/ledgerkv/internal/offline/replay"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
@@ -73,8 +74,10 @@ func OpenReadOnly(ctx context.Context, dir string, opts ReadOnlyOptions) (*ReadO
 		}
 		return nil
 	}
+	inMemory := new(engines.Factory)
+	inMemory.Init(engines.Options{Kind: engines.BTree})
 	source := replay.Directory{
-		Dir: dir, Group: group, InMemory: &Factory{kind: BTree}, CheckStore: checkStore, Progress: opts.Progress,
+		Dir: dir, Group: group, InMemory: inMemory, CheckStore: checkStore, Progress: opts.Progress,
 	}
 	state, err := source.Load(ctx)
 	if err != nil {

@@ -74,13 +74,13 @@ type GroupRecovery = model.GroupRecovery
 // [node.Node.RecoverGroup] has the conditions. After ErrUncertain, [Host.Cluster] shows whether the group has a
 // new ID. After any other error nothing was done.
 func (h *Host) RecoverGroup(ctx context.Context, r GroupRecovery) (GroupInfo, error) {
-	n, err := h.runningNode()
+	n, err := h.life.RunningNode()
 	if err != nil {
 		return GroupInfo{}, err
 	}
 	var info GroupInfo
 	what := fmt.Sprintf("%.80q, accepting loss: %t", r.Name, r.AcceptLoss)
-	err = h.administer(ctx, rpc.VerbRecoverGroup, "", what, func() error {
+	err = h.recorder.administer(ctx, rpc.VerbRecoverGroup, "", what, func() error {
 		id, err := n.RecoverGroup(ctx, node.RecoverGroupOptions{
 			Name: r.Name, AcceptLoss: r.AcceptLoss,
 			Begin: func(_ node.HeldGroup, now, written time.Time) (node.FirstCommand, error) {
@@ -115,11 +115,4 @@ func (h *Host) revisionBound(ctx context.Context, name string) Revision {
 		return 0
 	}
 	return at.Revision + Revision(unapplied)
-}
-
-// isPlaced reports whether a group is on only some nodes.
-func (h *Host) isPlaced(id node.GroupID) bool {
-	return slices.ContainsFunc(h.Node().Cluster().Groups, func(g node.ClusterGroup) bool {
-		return g.ID == id && g.Placement != nil && g.Placement.Replicas > 0
-	})
 }

@@ -8,7 +8,6 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/api/backup/revisions"
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
-	"github.com/ledgerkv/ledgerkv/internal/host/archiver"
 	"github.com/ledgerkv/ledgerkv/internal/host/restorer"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -166,23 +165,4 @@ func RestoreArchive(ctx context.Context, from *archive.Archive, opts RestoreArch
 		restored.Groups = append(restored.Groups, RestoredGroup(g))
 	}
 	return restored, nil
-}
-
-// prepareRestore carries out ArchiveOptions.RestoreIfEmpty for the node that is about to be opened with opts.
-func (h *Host) prepareRestore(opts *node.Options) error {
-	if !h.opts.Archive.RestoreIfEmpty {
-		return nil
-	}
-	if h.inquiry == nil {
-		owner := archiver.Owner{Cluster: h.clusterName(), ClusterID: opts.ClusterID, TLS: opts.TLS}
-		h.inquiry = &archiver.Inquiry{Archive: archiver.Options(h.opts.Archive), Owner: owner}
-	}
-	r := &restorer.Automatic{
-		Inquiry: h.inquiry, Settings: &h.opts.Node, Log: h.log, Progress: h.monitor.Archive.Restoring.Store,
-		Node: h.Node,
-	}
-	for _, g := range h.opts.Groups {
-		r.Groups = append(r.Groups, restorer.DeclaredGroup{ID: g.ID, Name: g.Name, Store: g.Store})
-	}
-	return r.Prepare(h.closing.ctx, opts)
 }

@@ -25,7 +25,7 @@ func (s *Store) RaiseFormat(ctx context.Context, format uint32) error {
 	if s.group.Format() >= format {
 		return nil
 	}
-	return s.host.administer(ctx, rpc.VerbFormat, s.group.Name(), fmt.Sprintf("to %d", format), func() error {
+	return s.recorder.administer(ctx, rpc.VerbFormat, s.group.Name(), fmt.Sprintf("to %d", format), func() error {
 		return s.raiseFormat(ctx, format)
 	})
 }

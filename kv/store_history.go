@@ -2,7 +2,6 @@ package kv
 
 import (
 	"context"
-	"sync"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/store/history"
@@ -48,44 +47,4 @@ func (s *Store) KeepHistory(ctx context.Context, keep time.Duration, bytes uint6
 			end = next.Override(keep, bytes)
 		}
 	}
-}
-
-// recordSettings is the host's job that saves the ages of the store's revisions, and shares the host's settings
-// with the other members.
-func (s *Store) recordSettings(ctx context.Context) error {
-	opts := &s.host.opts.Node
-	file := s.maintainer.Load().OpenFile(opts.FS, opts.Dir)
-	s.host.monitor.Ages.Store(s.group, file.Ages())
-	defer s.host.monitor.Ages.Delete(s.group)
-	s.maintainer.Load().Record(ctx, file, s.host.Addr("etcd"))
-	return nil
-}
-
-// A closing host writes historySavers history files at a time, and waits for them for up to historySaveTimeout.
-const (
-	historySavers      = 16
-	historySaveTimeout = 2 * time.Second
-)
-
-// saveHistories saves the ages of the idle stores' revisions. A store that it skips keeps its history longer, as after
-// a crash. The node must still be open.
-func (h *Host) saveHistories() {
-	ctx, cancel := context.WithTimeout(context.Background(), historySaveTimeout)
-	defer cancel()
-	var saves sync.WaitGroup
-	slots := make(chan struct{}, historySavers)
-	h.jobs.Go(func() { // A save that hangs must not keep the node open. Close waits for the jobs afterwards.
-		defer cancel()
-		defer saves.Wait()
-		for _, g := range h.Groups() {
-			slots <- struct{}{}
-			saves.Go(func() {
-				if g.Store != nil && ctx.Err() == nil {
-					g.Store.maintainer.Load().SavePostponed()
-				}
-				<-slots
-			})
-		}
-	})
-	<-ctx.Done()
 }

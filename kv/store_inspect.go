@@ -8,7 +8,7 @@ import (
 )
 
 // sampling reports whether c is an embedded call that has to be counted by key, for "ledgerkv top".
-func (s *Store) sampling(c *call) bool { return c.embedded() && s.host.monitor.Activity.Sampling() }
+func (s *Store) sampling(c *call) bool { return c.embedded() && s.recorder.monitor.Activity.Sampling() }
 
 func embeddedClient() rpc.Client {
 	return rpc.Client{Port: monitor.Embedded.String(), Process: rpc.ThisProcess()}
@@ -16,7 +16,7 @@ func embeddedClient() rpc.Client {
 
 // sample counts an embedded call. REQUIRES: s.sampling.
 func (s *Store) sample(write bool, accesses ...inspect.Access) {
-	s.host.monitor.Activity.Count(s.group.Name(), embeddedClient(), write, accesses)
+	s.recorder.monitor.Activity.Count(s.group.Name(), embeddedClient(), write, accesses)
 }
 
 // sampleKey counts an embedded call that names one key, range or stream, if calls are being counted.
@@ -28,9 +28,9 @@ func (s *Store) sampleKey(c *call, key []byte, kind rpc.KeyKind, write bool) {
 
 // noteJoin records the time of a transaction that has succeeded, if it has joined the queue of a lock.
 func (s *Store) noteJoin(txn *Txn, revision Revision) {
-	if lease := inspect.Joins(txn); lease != 0 && s.host != nil {
+	if lease := inspect.Joins(txn); lease != 0 && s.recorder != nil {
 		place := session.Place{Token: uint64(revision)}
-		s.host.monitor.Holders.NotePlaces(s.group.Name(), lease, place)
+		s.recorder.monitor.Holders.NotePlaces(s.group.Name(), lease, place)
 	}
 }
 
@@ -41,17 +41,17 @@ func (s *Store) noteGranted(c *call, id LeaseID) {
 		s.sample(true)
 	}
 	if c.embedded() {
-		s.host.monitor.Holders.NoteClient(s.group.Name(), id, embeddedClient())
+		s.recorder.monitor.Holders.NoteClient(s.group.Name(), id, embeddedClient())
 	}
 }
 
 // noteRenewed records a renewal, and the places in lock queues that a session has reported with it.
 func (s *Store) noteRenewed(c *call, ids, missing []LeaseID, places []session.Place) {
-	if s.host == nil || len(missing) > 0 {
+	if s.recorder == nil || len(missing) > 0 {
 		return
 	}
 	if len(places) > 0 && len(ids) == 1 {
-		s.host.monitor.Holders.NotePlaces(s.group.Name(), ids[0], places...)
+		s.recorder.monitor.Holders.NotePlaces(s.group.Name(), ids[0], places...)
 	}
 	for _, id := range ids {
 		s.noteGranted(c, id)

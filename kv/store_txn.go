@@ -11,6 +11,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/api/session/once"
 	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
 	"github.com/ledgerkv/ledgerkv/internal/api/txscope/turns"
+	"github.com/ledgerkv/ledgerkv/internal/host/hosted"
 	"github.com/ledgerkv/ledgerkv/internal/serve/monitor"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -32,7 +33,7 @@ func (s *Store) Txn(ctx context.Context, txn Txn) (TxnResult, error) {
 		return s.readInTurn(ctx, txn)
 	case !once.Requested(ctx):
 		return s.writeInTurn(ctx, txn)
-	case s.group != nil && isDropped(s.group): // Its session would only say that it is closed.
+	case s.group != nil && hosted.IsDropped(s.group): // Its session would only say that it is closed.
 		return TxnResult{}, s.group.Serving()
 	default:
 		return s.implicit.Txn(ctx, txn) // It repeats writeInTurn until the outcome is known.

@@ -9,11 +9,12 @@ import (
 // mayRecompile lists, by package, the dependents that its external tests may import although it has
 // in-package tests. What those dependents link is allowed too.
 var mayRecompile = map[string][]string{
-	"kv":         {"kv/kvtest", "kv/undo"}, // Its cluster tests need export_test.go.
-	"kv/archive": {"kv"},                   // Its examples have to be here to appear in the documentation.
-	"kv/table":   {"kv/kvtest"},            // The tests of the key encoding need unexported names.
+	"kv":         {"kv/kvtest"}, // The tests of starting over need export_test.go.
+	"kv/archive": {"kv"},        // Its examples have to be here to appear in the documentation.
+	"kv/table":   {"kv/kvtest"}, // The tests of the key encoding need unexported names.
 
-	"internal/host/archiver": {"kv/kvtest"}, // The last backup can be tested only in a cluster.
+	"internal/host/archiver": {"kv/kvtest"},            // The last backup can be tested only in a cluster.
+	"internal/host/engines":  {"kv/kvtest", "kv/undo"}, // The tests of checkpoints need export_test.go.
 }
 
 // Recompiled finds tests that make Go compile other packages a second time. In-package tests turn a

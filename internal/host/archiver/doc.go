@@ -7,5 +7,5 @@
 // whether an automatic restore may begin, and [Latest] finds the backups that it reads.
 //
 // Nodes coordinate only through the archive, so two of them may write one group at the same time. That wastes work,
-// but is safe. Most tests need whole hosts, and are in package kv.
+// but is safe. Most tests need whole hosts, and are in kv/internal/tests/archives.
 package archiver

@@ -1,0 +1,2 @@
+// Package archives tests continuous backups, restores and recoveries. It has tests only.
+package archives

@@ -1,0 +1,3 @@
+package store_test
+
+func b(s string) []byte { return []byte(s) }

@@ -1,0 +1,3 @@
+package streams_test
+
+func b(s string) []byte { return []byte(s) }

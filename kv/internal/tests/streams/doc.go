@@ -1,0 +1,2 @@
+// Package streams tests streams and logs. It has tests only.
+package streams
