@@ -18,7 +18,7 @@ import (
 // client's user needs the admin right. Most programs call [Client.Backup] instead. Call Describe
 // before you read from a Source. Each node that Describe queries postpones trimming its logs until
 // the Source is closed, for at most a day. The amount of extra log data that a node keeps is also
-// limited; see node.LogHold. A Source is not safe for concurrent use.
+// limited. A Source is not safe for concurrent use.
 type Source struct {
 	client           *Client
 	allowUnconfirmed bool

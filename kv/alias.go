@@ -143,7 +143,7 @@ func Nested(t Txn) Op { return model.Nested(t) }
 
 // KeyLease begins a comparison of a key's lease ID. The ID is 0 if the key has no lease or does not
 // exist.
-func KeyLease(key []byte) model.Property[LeaseID] { return model.KeyLease(key) }
+func KeyLease(key []byte) model.LeaseOf { return model.KeyLease(key) }
 
 // Version begins a comparison of a key's version, which is 0 for a missing key.
 func Version(key []byte) model.Property[uint64] { return model.Version(key) }

@@ -7,8 +7,8 @@ import (
 	"github.com/ledgerkv/ledgerkv/node"
 )
 
-// ErrBehind means that this replica may be missing committed writes; see node.Group.KeepingUp. Use
-// another node, or try again later.
+// ErrBehind means that this replica may be missing committed writes: its node is not admitted yet, or for about 3 s it
+// has had no leader, has lacked a committed entry, or has applied nothing. Use another node, or try again later.
 var ErrBehind = node.ErrBehind
 
 // keepUpInterval is how often the replica is checked while calls wait.

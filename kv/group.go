@@ -7,6 +7,8 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/api/session"
 	"github.com/ledgerkv/ledgerkv/internal/api/session/once"
 	"github.com/ledgerkv/ledgerkv/internal/base/outcome"
+	"github.com/ledgerkv/ledgerkv/internal/node/replica"
+	"github.com/ledgerkv/ledgerkv/internal/node/request"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv/internal/leaderwait"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -22,10 +24,10 @@ type groupReplica struct {
 	implicit *once.Set
 }
 
-var _ replica = groupReplica{}
+var _ storeGroup = groupReplica{}
 
 // propose chooses an entry's route by the deadline and the values of ctx; see docs/internals/contexts.md.
-func (r groupReplica) propose(ctx context.Context, body []byte) (statemachine.Result, node.Timing, error) {
+func (r groupReplica) propose(ctx context.Context, body []byte) (statemachine.Result, request.Timing, error) {
 	kvmachine.AwaitGate(ctx, r.Current(), body)
 	if r.leaderOnly {
 		return r.proposeHere(ctx, body)
@@ -43,14 +45,14 @@ func (r groupReplica) propose(ctx context.Context, body []byte) (statemachine.Re
 }
 
 // proposeAnywhere proposes an entry once, and forwards it if another node leads.
-func (r groupReplica) proposeAnywhere(ctx context.Context, body []byte) (statemachine.Result, node.Timing, error) {
+func (r groupReplica) proposeAnywhere(ctx context.Context, body []byte) (statemachine.Result, request.Timing, error) {
 	proposed, err := leaderwait.Append(ctx, r.Group.Group, node.AckQuorum, body)
 	return proposed.Result, proposed.Timing, err
 }
 
 // proposeHere waits until there is a leader, and fails with *NotLeaderError if that is another node.
-func (r groupReplica) proposeHere(ctx context.Context, body []byte) (statemachine.Result, node.Timing, error) {
-	proposed, err := r.Append(ctx, node.AppendOptions{}, body)
+func (r groupReplica) proposeHere(ctx context.Context, body []byte) (statemachine.Result, request.Timing, error) {
+	proposed, err := r.Append(ctx, replica.AppendOptions{}, body)
 	if isLeaderUnknown(err) {
 		proposed, err = leaderwait.AppendAfterElection(ctx, r.Group.Group, body)
 	}

@@ -7,19 +7,19 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/internal/api/session"
 	"github.com/ledgerkv/ledgerkv/internal/api/session/once"
+	"github.com/ledgerkv/ledgerkv/internal/node/request"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv/model"
-	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 
 // proposeInSession forwards an entry in an implicit session. The answer to a forwarded write is lost with its
 // connection or its leader, and only a session can ask again without applying the entry twice.
-func (r groupReplica) proposeInSession(ctx context.Context, entry []byte) (statemachine.Result, node.Timing, error) {
+func (r groupReplica) proposeInSession(ctx context.Context, entry []byte) (statemachine.Result, request.Timing, error) {
 	if len(entry)+kvmachine.MaxStampBytes > r.MaxBody() || !kvmachine.SameInSession(entry) {
 		return r.proposeAnywhere(ctx, entry)
 	}
-	var timing node.Timing
+	var timing request.Timing
 	result, err := once.Do(ctx, r.implicit, func(ctx context.Context) (result statemachine.Result, err error) {
 		w := session.Of(ctx)
 		if w.ID == 0 {

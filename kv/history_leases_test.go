@@ -8,6 +8,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/disk"
+	"github.com/ledgerkv/ledgerkv/internal/node/config"
+	"github.com/ledgerkv/ledgerkv/internal/node/instance"
+	"github.com/ledgerkv/ledgerkv/internal/node/replica"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/raft"
@@ -26,11 +29,11 @@ func TestHistoryIsCompactedWhileClockEntriesAreInFlight(t *testing.T) {
 	const tick, keep = 10 * time.Millisecond, 2 * time.Second
 	for _, flushTicks := range []int{5, 15, 19, 20, 30, 40} {
 		clock, log := &steppedClock{}, slog.New(slog.DiscardHandler)
-		n, err := node.Open(node.Options{Dir: "data", FS: disk.New(1), Clock: clock, Manual: true, Seed: 1, Logger: log})
+		n, err := instance.Open(config.Options{Dir: "data", FS: disk.New(1), Clock: clock, Manual: true, Seed: 1, Logger: log})
 		require.NoError(t, err)
 		factory, err := NewFactory(BTree, EngineOptions{Logger: log})
 		require.NoError(t, err)
-		g, err := n.OpenGroup(node.GroupOptions{ID: 1, Name: "kv", Factory: factory, SegmentSize: 1 << 16})
+		g, err := n.OpenGroup(config.GroupOptions{ID: 1, Name: "kv", Factory: factory, SegmentSize: 1 << 16})
 		require.NoError(t, err)
 		_, err = attach(g, AttachOptions{KeepHistory: keep}, nil)
 		require.NoError(t, err)
@@ -39,15 +42,15 @@ func TestHistoryIsCompactedWhileClockEntriesAreInFlight(t *testing.T) {
 		run := func(d time.Duration) {
 			for range d / tick {
 				clock.now += tick
-				n.Internal().Tick()
+				n.Harness().Tick()
 				for range 4 {
-					for _, l := range n.Internal().Loops() {
+					for _, l := range n.Harness().Loops() {
 						if l.Name() != "syncer" && l.Ready() {
 							l.Turn()
 						}
 					}
 				}
-				for _, l := range n.Internal().Loops() {
+				for _, l := range n.Harness().Loops() {
 					if l.Name() == "syncer" && l.Ready() {
 						if waited++; waited%flushTicks == 0 {
 							l.Turn()
@@ -57,7 +60,7 @@ func TestHistoryIsCompactedWhileClockEntriesAreInFlight(t *testing.T) {
 			}
 		}
 		submit := func(body []byte) {
-			_, err := g.Append(t.Context(), node.AppendOptions{Async: true}, body)
+			_, err := g.Append(t.Context(), replica.AppendOptions(node.AppendOptions{Async: true}), body)
 			require.NoError(t, err)
 			run(time.Second)
 		}

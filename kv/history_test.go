@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/node/bridge"
 	"github.com/ledgerkv/ledgerkv/internal/store/history"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -57,7 +58,7 @@ func TestALargeStoreKeepsMore(t *testing.T) {
 	require.NoError(t, err)
 	g, err := n.OpenGroup(node.GroupOptions{ID: 1, Name: "kv", Factory: f, ImageEveryBytes: 4 * history.SampleBytes})
 	require.NoError(t, err)
-	s, err := attach(g, AttachOptions{KeepHistory: -1}, nil)
+	s, err := attach(bridge.Group(g), AttachOptions{KeepHistory: -1}, nil)
 	require.NoError(t, err)
 	const stretch = 16 // values
 	value := make([]byte, history.SampleBytes/stretch)

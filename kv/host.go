@@ -19,6 +19,8 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/host/ports"
 	"github.com/ledgerkv/ledgerkv/internal/host/routing"
 	"github.com/ledgerkv/ledgerkv/internal/host/runner"
+	"github.com/ledgerkv/ledgerkv/internal/node/bridge"
+	"github.com/ledgerkv/ledgerkv/internal/node/instance"
 	"github.com/ledgerkv/ledgerkv/internal/serve/monitor"
 	"github.com/ledgerkv/ledgerkv/internal/serve/observe"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -131,7 +133,10 @@ func (h *Host) Options() HostOptions {
 // Node returns the host's node, or nil until Open has opened the node. Don't close the node
 // yourself, and don't keep it: with ArchiveOptions.RestoreIfEmpty, a host whose cluster is gone closes its node and
 // opens an empty one. The host's Stores, Logs and Groups for HostOptions.Groups continue on the new node.
-func (h *Host) Node() *node.Node { return h.life.Node() }
+func (h *Host) Node() *node.Node { return bridge.PublicNode(h.life.Node()) }
+
+// runningNode is Node for this package.
+func (h *Host) runningNode() *instance.Node { return h.life.Node() }
 
 // Groups returns the current state of this node's groups: those of HostOptions.Groups in their order, and
 // then those from [Host.CreateGroup]. The list changes as groups are created, moved and dropped.
@@ -159,7 +164,8 @@ func (h *Host) hosted(name string) HostedGroup { return h.describe(h.groups.Name
 
 func (h *Host) describe(g hosted.Group) HostedGroup {
 	store, _ := g.Store.(hostedStore)
-	described := HostedGroup{ID: g.ID, Name: g.Name, Group: g.Replica, Store: store.Store, Err: g.Err}
+	described := HostedGroup{ID: g.ID, Name: g.Name, Group: bridge.PublicGroup(g.Replica),
+		Store: store.Store, Err: g.Err}
 	if g.IsStore {
 		described.Engine = h.opts.Engine
 	}

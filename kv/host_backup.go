@@ -42,7 +42,7 @@ func (h *Host) Backup(ctx context.Context, a *archive.Archive, opts archive.Back
 	open, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(h.life.Closing(), cancel)()
-	source := &export.Source{Node: h.Node(), Cluster: h.clusterName(), Groups: h.groups.Exported()}
+	source := &export.Source{Node: h.runningNode(), Cluster: h.clusterName(), Groups: h.groups.Exported()}
 	defer source.Close()
 	source.AllowUnconfirmed = opts.AllowUnconfirmed
 	result, err := a.Backup(open, source, opts)

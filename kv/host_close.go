@@ -7,7 +7,7 @@ import (
 )
 
 // Close shuts the host down gracefully. It cancels the running calls of [Store.WhileOpen]. With
-// [Options.Voters], it hands this node's vote to a spare ([node.Node.Leave]).
+// [Options.Voters], it hands this node's vote to a spare.
 // It transfers leadership to other nodes ([Host.HandOver]). It then lets client requests and writes in
 // flight finish, takes a last backup if it archives continuously, and takes a snapshot of each B-tree store that
 // would otherwise replay much of its log. It then stops the background jobs ([Host.Go]), and closes the node. Later
@@ -49,7 +49,7 @@ func (h *Host) Stop() error {
 // and logs the outcome. It blocks for at most two seconds. Close calls HandOver. Call HandOver
 // yourself if the node should stop leading before your program shuts down its own ports.
 func (h *Host) HandOver(ctx context.Context) {
-	if n := h.Node(); n != nil {
+	if n := h.runningNode(); n != nil {
 		handover.Leadership(ctx, n, h.log)
 	}
 }

@@ -9,6 +9,8 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
+	"github.com/ledgerkv/ledgerkv/internal/node/bridge"
+	"github.com/ledgerkv/ledgerkv/internal/node/instance"
 	"github.com/ledgerkv/ledgerkv/internal/serve/observe"
 	"github.com/ledgerkv/ledgerkv/internal/store/clusterinfo"
 	"github.com/ledgerkv/ledgerkv/internal/store/errcode"
@@ -124,7 +126,7 @@ func (h *Host) DropGroup(ctx context.Context, name string) error {
 	})
 }
 
-func (h *Host) dropGroup(ctx context.Context, n *node.Node, name string) error {
+func (h *Host) dropGroup(ctx context.Context, n *instance.Node, name string) error {
 	local := h.hosted(name)
 	why := h.groups.WhyNeeded(name)
 	if h.hasUsers(local) {
@@ -133,7 +135,7 @@ func (h *Host) dropGroup(ctx context.Context, n *node.Node, name string) error {
 	if why != "" {
 		return &InvalidError{Field: "group", Problem: fmt.Sprintf("%q can't be dropped, because %s", name, why)}
 	}
-	err := n.Internal().Finder.AwaitDroppable(ctx, name)
+	err := n.Finder.AwaitDroppable(ctx, name)
 	c := n.Cluster()
 	if err = cmp.Or(err, c.Unavailable); err != nil {
 		return err
@@ -158,7 +160,7 @@ func (h *Host) dropGroup(ctx context.Context, n *node.Node, name string) error {
 
 // hasUsers reports whether g is a declared store with users. A port never takes them from another store.
 func (h *Host) hasUsers(g HostedGroup) bool {
-	return g.Store != nil && h.groups.Declares(g.ID) && kvmachine.AccessOf(g.Group).AuthEnabled()
+	return g.Store != nil && h.groups.Declares(g.ID) && kvmachine.AccessOf(bridge.Group(g.Group)).AuthEnabled()
 }
 
 // revokeRights removes the rules that name a group from all roles, and reports whether it has removed any.

@@ -11,8 +11,8 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/api/handle"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/internal/host/hosted"
+	"github.com/ledgerkv/ledgerkv/internal/node/request"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
-	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 
@@ -109,7 +109,7 @@ func (r *yieldingReplica) unable(err error) bool {
 
 func (r *yieldingReplica) propose(
 	ctx context.Context, body []byte,
-) (result statemachine.Result, timing node.Timing, err error) {
+) (result statemachine.Result, timing request.Timing, err error) {
 	if err := r.check(); err != nil {
 		return result, timing, err
 	}

@@ -20,10 +20,10 @@ import (
 // In each group in which the node votes, a majority of the voters must remain without it. A voter
 // counts if it responds to the leader, can store entries and is not drained. Otherwise Drain fails with
 // ErrNotReady, and does not drain the node. So of several concurrent calls in a cluster, all may fail.
-// To drain regardless, call [node.Node.DeclineLeadership]; [Host.Close] needs no majority either. Drain
+// To stop a node regardless, call [Host.Close], which needs no majority. Drain
 // fails with ErrBusy while the audit log's queue is full (see [ObserveOptions]).
 func (h *Host) Drain(ctx context.Context) error {
-	n := h.Node()
+	n := h.runningNode()
 	if n == nil {
 		return fmt.Errorf("kv: can't drain a node that is not open: %w", ErrNotReady)
 	}
@@ -41,7 +41,7 @@ func (h *Host) Drain(ctx context.Context) error {
 // Undrain reverses [Host.Drain] or the command "ledgerkv drain", so that the node accepts
 // leadership again. It does not block, and starts no leadership transfer.
 func (h *Host) Undrain() {
-	n := h.Node()
+	n := h.runningNode()
 	if n == nil || !n.DeclinesLeadership() {
 		return
 	}

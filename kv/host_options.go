@@ -125,9 +125,6 @@ func (p *problems) addf(format string, args ...any) {
 func (o HostOptions) Validate() error {
 	p := problems{o.validateAdmission(), o.loadSecret()} // The other checks need Node.TLS.
 	p = append(p, o.Node.Validate(), cmp.Or(o.Engine, BTree).Validate(), o.validateMembers())
-	if o.Node.Manual {
-		p.addf("Options.NodeOptions.Manual or HostOptions.Node.Manual is set: use node.Open and Attach")
-	}
 	if o.CacheBytes != 0 && o.CacheBytes < 1<<20 {
 		p.addf("Options.CacheBytes is %d, expected at least %d", o.CacheBytes, 1<<20)
 	}

@@ -15,7 +15,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/host/ports"
 	"github.com/ledgerkv/ledgerkv/internal/host/routing"
 	"github.com/ledgerkv/ledgerkv/internal/host/runner"
-	"github.com/ledgerkv/ledgerkv/node"
+	"github.com/ledgerkv/ledgerkv/internal/node/replica"
 )
 
 // This file connects a Host to its machinery in internal/host.
@@ -96,7 +96,7 @@ func (u upcalls) Settings(i int) hosted.Settings {
 }
 
 // Attach implements opener.Host.
-func (u upcalls) Attach(group *node.Group, s hosted.Settings) (hosted.Store, error) {
+func (u upcalls) Attach(group *replica.Group, s hosted.Settings) (hosted.Store, error) {
 	opts := AttachOptions{KeepHistory: s.KeepHistory, HistoryBytes: s.HistoryBytes, LeaderOnly: s.LeaderOnly}
 	store, err := attach(group, opts, u.h.log.With("group", group.Name()))
 	if err != nil {

@@ -108,7 +108,7 @@ func (f Frontend) hasEndpoint(e Endpoint) bool {
 // applyOptions passes the reloadable settings to everything that is open. REQUIRES: reloading.
 func (h *Host) applyOptions(opts *HostOptions) error {
 	var errs []error
-	if n := h.Node(); n != nil {
+	if n := h.runningNode(); n != nil {
 		errs = append(errs, n.SetRates(opts.Node.ImageBytesPerSecond, opts.Node.ScrubBytesPerSecond))
 	}
 	for _, g := range h.Groups() {
@@ -143,6 +143,6 @@ func (h *Host) catchUpWithReload(g HostedGroup) error {
 	if opts == nil {
 		return nil
 	}
-	err := h.Node().SetRates(opts.Node.ImageBytesPerSecond, opts.Node.ScrubBytesPerSecond)
+	err := h.runningNode().SetRates(opts.Node.ImageBytesPerSecond, opts.Node.ScrubBytesPerSecond)
 	return errors.Join(err, g.applyOptions(opts))
 }

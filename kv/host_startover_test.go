@@ -19,6 +19,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/base/disk"
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
+	"github.com/ledgerkv/ledgerkv/internal/node/bridge"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/access"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
@@ -223,11 +224,11 @@ func TestStartOverKeepsCallsWaiting(t *testing.T) {
 			go func() { results <- t.put(store, "new") }()
 			go func() { results <- t.get(store, "old", kv.Linearizable) }()
 			for range 2 { // The second time, the node is empty and has not joined.
-				before := h.Node().Directory()
+				before := bridge.Node(h.Node()).Directory()
 				kv.StartOver(h)
 				go func() { results <- h.WaitJoined(t.ctx) }()
 				time.Sleep(3 * time.Second)
-				if h.Node().Directory() == before || h.Ready() == nil || len(results) > 0 {
+				if bridge.Node(h.Node()).Directory() == before || h.Ready() == nil || len(results) > 0 {
 					t.Fatalf("expected a new, unready node; Ready is %v, %d calls have ended", h.Ready(), len(results))
 				}
 				t.expect(h.Healthy(), nil)
@@ -292,7 +293,7 @@ func TestStartOverSurvivesPowerCuts(t *testing.T) {
 			for seed := range uint64(3) {
 				after := d.Crash(disk.Cut{Seed: seed})
 				found := t.open(kv.BTree, node.Options{Dir: "data", FS: after})
-				if done || found.Node().Directory() != h.Node().Directory() {
+				if done || bridge.Node(found.Node()).Directory() != bridge.Node(h.Node()).Directory() {
 					t.expect(t.get(found.Store("kv"), "old", kv.Linearizable), kv.ErrNotFound)
 					t.expect(found.Stop(), nil)
 					found = t.open(kv.BTree, node.Options{Dir: "data/" + datadir.AsideDir, FS: after})

@@ -10,6 +10,9 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/api/backup/revisions"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/api/session/once"
+	"github.com/ledgerkv/ledgerkv/internal/node/bridge"
+	"github.com/ledgerkv/ledgerkv/internal/node/instance"
+	"github.com/ledgerkv/ledgerkv/internal/node/replica"
 	"github.com/ledgerkv/ledgerkv/internal/serve/monitor"
 	"github.com/ledgerkv/ledgerkv/internal/serve/observe"
 	"github.com/ledgerkv/ledgerkv/kv/internal/commitlog"
@@ -58,10 +61,10 @@ var (
 // argument until the call returns. Slices in results belong to the caller. [Store] describes the
 // errors that logs and stores have in common.
 type Log struct {
-	host     interface{ Node() *node.Node }
+	host     interface{ runningNode() *instance.Node }
 	recorder *recorder
 	// group is nil if err is set.
-	group *node.Group
+	group *replica.Group
 	err   error
 }
 
@@ -87,17 +90,17 @@ func (h *Host) Log(name string) *Log {
 		problem := fmt.Sprintf("expected a log, found %q, which is a store or a state machine", name)
 		return &Log{err: &InvalidError{Field: "group", Problem: problem}}
 	default:
-		return &Log{host: h, recorder: h.recorder, group: g.Group}
+		return &Log{host: h, recorder: h.recorder, group: bridge.Group(g.Group)}
 	}
 }
 
 // isReplacing reports whether a name has passed to a restored group that belongs on this node.
 func (h *Host) isReplacing(name string) bool {
-	n := h.Node()
+	n := h.runningNode()
 	if n == nil {
 		return false
 	}
-	s := n.Internal().Loader.State()
+	s := n.Loader.State()
 	g := s.Named(name)
 	return g != nil && !g.Dropped && g.Replaces() != 0 && s.Places(g, n.ID())
 }
@@ -228,10 +231,10 @@ func (l *Log) followReplica(ctx context.Context, opts *FollowOptions, yield func
 			err = node.ErrNotAdmitted // in place of the closed log's error
 		}
 	}()
-	if err := l.host.Node().WaitAdmitted(ctx); err != nil {
+	if err := l.host.runningNode().WaitAdmitted(ctx); err != nil {
 		return err
 	}
-	if err := commitlog.CheckStart(ctx, l.host.Node(), l.group, opts.From, opts.Term); err != nil {
+	if err := commitlog.CheckStart(ctx, l.host.runningNode(), l.group, opts.From, opts.Term); err != nil {
 		return err
 	}
 	cursor := commitlog.NewCursor(l.group, nil, opts.From, opts.Term, commitlog.BatchBytes)

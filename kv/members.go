@@ -9,6 +9,9 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
+	"github.com/ledgerkv/ledgerkv/internal/node/bridge"
+	"github.com/ledgerkv/ledgerkv/internal/node/instance"
+	"github.com/ledgerkv/ledgerkv/internal/node/replica"
 	"github.com/ledgerkv/ledgerkv/internal/serve/observe"
 	"github.com/ledgerkv/ledgerkv/internal/store/clusterinfo"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -19,33 +22,33 @@ import (
 // The types of a group's membership; see package raft.
 type (
 	// Configuration holds a group's Members, and whether it is Joint: between two sets of voters.
-	Configuration = node.Configuration
+	Configuration = raft.Configuration
 	// ConfigurationEntry holds a Configuration and the ID of the log entry that carries it.
-	ConfigurationEntry = node.ConfigurationEntry
+	ConfigurationEntry = raft.ConfigurationEntry
 	// Member describes a replica, including its node's ID and Address, and whether it is a Voter.
-	Member = node.Member
+	Member = raft.Member
 	// MemberChange holds the Kind of a change, the member's ID, and arguments such as Address and Priority.
-	MemberChange = node.MemberChange
+	MemberChange = raft.MemberChange
 	// EntryID identifies a log entry by its Index and Term.
-	EntryID = node.EntryID
+	EntryID = raft.EntryID
 )
 
 // The kinds of membership changes; see [raft.ChangeKind].
 const (
 	// AddLearner adds a member that does not vote.
-	AddLearner = node.AddLearner
+	AddLearner = raft.AddLearner
 	// AddVoter adds a voter or promotes a learner, without waiting for it to catch up.
-	AddVoter = node.AddVoter
+	AddVoter = raft.AddVoter
 	// RemoveMember removes a voter or a learner.
-	RemoveMember = node.RemoveMember
+	RemoveMember = raft.RemoveMember
 	// PromoteMember makes a learner a voter, without waiting for it to catch up.
-	PromoteMember = node.PromoteMember
+	PromoteMember = raft.PromoteMember
 	// DemoteMember makes a voter a learner.
-	DemoteMember = node.DemoteMember
+	DemoteMember = raft.DemoteMember
 	// SetAddress changes a member's peer address.
-	SetAddress = node.SetAddress
+	SetAddress = raft.SetAddress
 	// SetPriority changes how much a member is preferred as leader.
-	SetPriority = node.SetPriority
+	SetPriority = raft.SetPriority
 )
 
 // Members returns a copy of the store's Raft configuration (its list of members), as this replica
@@ -100,7 +103,7 @@ func (h *Host) ChangeMembers(ctx context.Context, changes []MemberChange) error 
 }
 
 func (h *Host) changeMembers(ctx context.Context, changes []MemberChange, seen *EntryID) (ConfigurationEntry, error) {
-	var groups []*node.Group
+	var groups []*replica.Group
 	for _, g := range h.Groups() {
 		if !h.groups.Declares(g.ID) {
 			continue
@@ -109,15 +112,15 @@ func (h *Host) changeMembers(ctx context.Context, changes []MemberChange, seen *
 			return ConfigurationEntry{}, fmt.Errorf("kv: group %q is not open on this node; nothing was done, "+
 				"change the members on another node: %w", g.Name, cmp.Or(g.Err, node.ErrNotReady))
 		}
-		if err := checkAddresses(h, g.Group, changes); err != nil {
+		if err := checkAddresses(h, bridge.Group(g.Group), changes); err != nil {
 			return ConfigurationEntry{}, err
 		}
-		groups = append(groups, g.Group)
+		groups = append(groups, bridge.Group(g.Group))
 	}
 	var entry ConfigurationEntry
 	err := h.recorder.administer(ctx, rpc.VerbChange, "", observe.DescribeMembers(changes), func() (err error) {
 		if seen != nil {
-			entry, err = changeMembersIfSeen(ctx, h.Node(), groups, changes, seen)
+			entry, err = changeMembersIfSeen(ctx, h.runningNode(), groups, changes, seen)
 		} else if err = h.Node().ChangeMembers(ctx, changes); err == nil && len(groups) > 0 {
 			entry = latestMembers(ctx, groups[0])
 		}
@@ -127,7 +130,7 @@ func (h *Host) changeMembers(ctx context.Context, changes []MemberChange, seen *
 }
 
 // checkAddresses refuses to move a member of a group to another port of the cluster. h may be nil.
-func checkAddresses(h storeHost, g *node.Group, changes []MemberChange) error {
+func checkAddresses(h storeHost, g *replica.Group, changes []MemberChange) error {
 	var members []model.Member
 	for _, m := range g.Members().Configuration.Members {
 		member := model.Member{ID: string(m.ID), Peer: m.Address}
@@ -144,15 +147,15 @@ func (h *Host) clientAddress(id NodeID) string {
 	if id == h.Node().ID() {
 		return h.opts.Node.Client
 	}
-	return h.Node().ClientOf(id)
+	return h.runningNode().ClientOf(id)
 }
 
 // changeMembersIfSeen begins with the declared groups, because only the first one's leader can check seen. The
 // catalog learns of those changes from the groups, and is asked only for the sake of the other groups.
 func changeMembersIfSeen(
-	ctx context.Context, n *node.Node, declared []*node.Group, changes []MemberChange, seen *EntryID,
+	ctx context.Context, n *instance.Node, declared []*replica.Group, changes []MemberChange, seen *EntryID,
 ) (ConfigurationEntry, error) {
-	entry, err := node.ChangeMembers(ctx, declared, changes, seen)
+	entry, err := replica.ChangeMembers(ctx, declared, changes, seen)
 	created := func(g node.ClusterGroup) bool { return g.Placement != nil }
 	if err != nil || !slices.ContainsFunc(n.Cluster().Groups, created) {
 		return entry, err
@@ -161,7 +164,7 @@ func changeMembersIfSeen(
 }
 
 // latestMembers returns a group's members, after giving the replica a moment to catch up with the leader.
-func latestMembers(ctx context.Context, g *node.Group) ConfigurationEntry {
+func latestMembers(ctx context.Context, g *replica.Group) ConfigurationEntry {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	_, _ = g.Read(ctx) // It fails on a node that was removed.

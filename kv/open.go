@@ -14,6 +14,8 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
 	"github.com/ledgerkv/ledgerkv/internal/api/txscope/turns"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
+	"github.com/ledgerkv/ledgerkv/internal/node/bridge"
+	"github.com/ledgerkv/ledgerkv/internal/node/replica"
 	"github.com/ledgerkv/ledgerkv/internal/store/history"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -59,10 +61,12 @@ type AttachOptions struct {
 
 // Attach returns the store of a group that was opened with this package's [Factory]. Closing the
 // store does not close the node. Old revisions are compacted automatically; see [Store.KeepHistory].
-func Attach(group *node.Group) (*Store, error) { return attach(group, AttachOptions{}, nil) }
+func Attach(group *node.Group) (*Store, error) {
+	return attach(bridge.Group(group), AttachOptions{}, nil)
+}
 
 // attach returns the store of a group. log is the logger of the group's host, or nil.
-func attach(group *node.Group, opts AttachOptions, log *slog.Logger) (*Store, error) {
+func attach(group *replica.Group, opts AttachOptions, log *slog.Logger) (*Store, error) {
 	if !kvmachine.Runs(group) {
 		return nil, fmt.Errorf(
 			"kv: group %q is not a key-value group: expected a machine made by a Factory of this package, found %T",
@@ -83,7 +87,7 @@ func attach(group *node.Group, opts AttachOptions, log *slog.Logger) (*Store, er
 }
 
 // Group returns the store's Raft group, through which you can follow role changes and read the log.
-func (s *Store) Group() *node.Group { return s.group }
+func (s *Store) Group() *node.Group { return bridge.PublicGroup(s.group) }
 
 // Status is the state of a store's replica. It embeds the status of the Raft group. Revision is the
 // latest applied revision, and Compacted is the oldest readable one.
@@ -102,7 +106,7 @@ func (s *Store) Status(ctx context.Context) (Status, error) {
 		return Status{}, err
 	}
 	m := s.replica.Current()
-	return Status{Status: group, Revision: m.Revision(), Compacted: m.Compacted()}, nil
+	return Status{Status: node.Status(group), Revision: m.Revision(), Compacted: m.Compacted()}, nil
 }
 
 // Transfer hands the leadership of the store from this node to the given node, and blocks until

@@ -75,7 +75,7 @@ type watching struct {
 	next  Revision
 }
 
-func watchFrom(r replica, next Revision) *watching {
+func watchFrom(r storeGroup, next Revision) *watching {
 	w := &watching{next: next}
 	w.Watcher = kvmachine.WatchReplica(r, WatchOptions{Revision: next, Progress: true}, func() { w.woken.Store(true) })
 	return w

@@ -10,10 +10,13 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/api/scan/paging"
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
 	"github.com/ledgerkv/ledgerkv/internal/host/restorer"
+	"github.com/ledgerkv/ledgerkv/internal/node/bridge"
+	"github.com/ledgerkv/ledgerkv/internal/node/controller"
 	"github.com/ledgerkv/ledgerkv/internal/store/clusterinfo"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/node"
+	nodemodel "github.com/ledgerkv/ledgerkv/node/model"
 )
 
 // RecoverOptions are the settings of Recover. Zero values mean the defaults.
@@ -52,8 +55,16 @@ type RecoverOptions struct {
 // watch that resumes from an old revision fails with ErrCompacted. Each lease restarts with its
 // full TTL.
 //
-// node.Recover describes what may be lost, what happens to old members, and the errors.
-func Recover(ctx context.Context, opts RecoverOptions) (*node.Recovery, error) {
+// Each group continues from the most up-to-date usable log among the survivors, and damaged entries are replaced with
+// their intact copies. Writes that only the lost nodes held are gone. Those nodes must stay down: if a majority of
+// them runs and can't reach the recovered node, there are two clusters. One that does reach it stops for good with
+// node.ErrSuperseded. Other nodes join the new cluster with empty directories.
+//
+// Recover reads all the survivors' logs in full. It changes nothing if a directory is in use or belongs to another
+// cluster. Unless TrustClock is set, it also changes nothing if the clock is more than a minute behind a group's last
+// entry. With node.ErrDamageNotAccepted, it still returns a report of what would be lost. After an interruption or
+// any other error, fix the cause and run Recover again.
+func Recover(ctx context.Context, opts RecoverOptions) (*nodemodel.Recovery, error) {
 	opts.Dir = fs.Resolve(nil, opts.Dir)
 	opts.Others = fs.ResolveAll(nil, opts.Others)
 	return restorer.Recover(ctx, restorer.RecoverOptions(opts), new(Factory))
@@ -70,8 +81,9 @@ type GroupRecovery = model.GroupRecovery
 // The group gets a new ID, so its earlier Stores and Logs fail with ErrGroupDropped. As after [Recover], a store
 // continues at a higher revision, and each lease restarts.
 //
-// RecoverGroup returns an *InvalidError if AcceptLoss is not set, or if it can't recover the group here;
-// [node.Node.RecoverGroup] has the conditions. After ErrUncertain, [Host.Cluster] shows whether the group has a
+// RecoverGroup needs a quorum of the cluster's catalog, and space for a second copy of the replica. It returns an
+// *InvalidError if AcceptLoss is not set, or if it can't recover the group here, for example because the group's
+// majority has answered within ten election timeouts. After ErrUncertain, [Host.Cluster] shows whether the group has a
 // new ID. After any other error nothing was done.
 func (h *Host) RecoverGroup(ctx context.Context, r GroupRecovery) (GroupInfo, error) {
 	n, err := h.life.RunningNode()
@@ -81,9 +93,9 @@ func (h *Host) RecoverGroup(ctx context.Context, r GroupRecovery) (GroupInfo, er
 	var info GroupInfo
 	what := fmt.Sprintf("%.80q, accepting loss: %t", r.Name, r.AcceptLoss)
 	err = h.recorder.administer(ctx, rpc.VerbRecoverGroup, "", what, func() error {
-		id, err := n.RecoverGroup(ctx, node.RecoverGroupOptions{
+		id, err := n.RecoverGroup(ctx, controller.RecoverGroupOptions{
 			Name: r.Name, AcceptLoss: r.AcceptLoss,
-			Begin: func(_ node.HeldGroup, now, written time.Time) (node.FirstCommand, error) {
+			Begin: func(_ node.HeldGroup, now, written time.Time) (nodemodel.FirstCommand, error) {
 				return restorer.RaiseRevision(now, written, h.revisionBound(ctx, r.Name), 0)
 			},
 		})
@@ -106,7 +118,7 @@ func (h *Host) RecoverGroup(ctx context.Context, r GroupRecovery) (GroupInfo, er
 // nothing. It matters only if a MinRevision has put the store ahead of the clock.
 func (h *Host) revisionBound(ctx context.Context, name string) Revision {
 	g := h.hosted(name)
-	if g.Store == nil || kvmachine.IsNew(g.Group) {
+	if g.Store == nil || kvmachine.IsNew(bridge.Group(g.Group)) {
 		return 0
 	}
 	unapplied := g.Group.Ledger().Last().Index - g.Group.Applied()

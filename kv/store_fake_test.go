@@ -13,6 +13,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/api/limits/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
+	"github.com/ledgerkv/ledgerkv/internal/node/request"
 	"github.com/ledgerkv/ledgerkv/internal/store/history"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -36,9 +37,9 @@ type fakeReplica struct {
 	calls     int
 }
 
-func (r *fakeReplica) propose(ctx context.Context, body []byte) (statemachine.Result, node.Timing, error) {
+func (r *fakeReplica) propose(ctx context.Context, body []byte) (statemachine.Result, request.Timing, error) {
 	result, err := r.commit(ctx, body)
-	return result, node.Timing{}, err
+	return result, request.Timing{}, err
 }
 
 func (r *fakeReplica) commit(ctx context.Context, body []byte) (statemachine.Result, error) {
@@ -329,6 +330,6 @@ func TestADeleteHasItsOwnRevision(t *testing.T) {
 }
 
 // storeOn returns a store without a group.
-func storeOn(r replica) *Store {
+func storeOn(r storeGroup) *Store {
 	return &Store{replica: r, maintainer: new(atomic.Pointer[history.Maintainer])}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
 	"github.com/ledgerkv/ledgerkv/kv/internal/leaderwait"
 	"github.com/ledgerkv/ledgerkv/node"
+	"github.com/ledgerkv/ledgerkv/node/model"
 	"github.com/ledgerkv/ledgerkv/raft"
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
@@ -86,7 +87,7 @@ func isNotConnected(err error) bool {
 	var elsewhere *node.NotLeaderError
 	var refused *node.FormatRefusedError
 	if errors.As(err, &refused) {
-		tooOld := func(l node.Laggard) bool { return l.Knows > 0 }
+		tooOld := func(l model.Laggard) bool { return l.Knows > 0 }
 		return !slices.ContainsFunc(refused.Laggards, tooOld)
 	}
 	return errors.As(err, &elsewhere) && !errors.Is(err, ErrUncertain)

@@ -4,15 +4,16 @@ import (
 	"context"
 
 	"github.com/ledgerkv/ledgerkv/internal/host/hosted"
+	"github.com/ledgerkv/ledgerkv/internal/node/instance"
+	"github.com/ledgerkv/ledgerkv/internal/node/replica"
 	"github.com/ledgerkv/ledgerkv/internal/store/history"
-	"github.com/ledgerkv/ledgerkv/node"
 )
 
 // This file has what a Store and its host know of each other.
 
 // storeHost is what a Store needs from its host, beside the parts that each call uses: Store.memory and Store.recorder.
 type storeHost interface {
-	Node() *node.Node
+	runningNode() *instance.Node
 	Log(name string) *Log
 	Close() error
 	whileOpen(ctx context.Context, do func(context.Context) error) error
@@ -49,6 +50,9 @@ func (s *Store) WhileOpen(ctx context.Context, do func(context.Context) error) e
 
 // hostedStore implements hosted.Store. It keeps those methods out of the API of Store.
 type hostedStore struct{ *Store }
+
+// Group implements hosted.Store.
+func (s hostedStore) Group() *replica.Group { return s.group }
 
 // Maintainer implements hosted.Store.
 func (s hostedStore) Maintainer() *history.Maintainer { return s.maintainer.Load() }

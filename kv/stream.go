@@ -110,7 +110,7 @@ func (s *Store) identify() (store openbatch.Store) {
 	if s.host == nil {
 		return store
 	}
-	if n := s.host.Node(); n != nil {
+	if n := s.host.runningNode(); n != nil {
 		store.Cluster = n
 	}
 	return store

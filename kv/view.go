@@ -12,7 +12,7 @@ import (
 // View reads a store at one fixed revision. It holds no resources and need not be closed. Once its
 // revision is compacted, reads fail with ErrCompacted. A View is safe for concurrent use.
 type View struct {
-	replica  replica
+	replica  storeGroup
 	revision Revision
 	applied  Index
 }

@@ -1,13 +1,10 @@
 package node
 
 import (
-	"cmp"
 	"context"
-	"errors"
 
-	"github.com/ledgerkv/ledgerkv/internal/base/outcome"
-	"github.com/ledgerkv/ledgerkv/ledger"
-	"github.com/ledgerkv/ledgerkv/raft"
+	"github.com/ledgerkv/ledgerkv/internal/node/replica"
+	"github.com/ledgerkv/ledgerkv/internal/node/request"
 )
 
 // AppendOptions configure Group.Append. With the zero value, Append works only on the leader and
@@ -35,42 +32,6 @@ type AppendOptions struct {
 	Async bool
 }
 
-// Receipt is the result of Group.Append.
-type Receipt struct {
-	// Proposed describes the last entry that the call appended. After an asynchronous Append, this
-	// field is empty until you call [Receipt.Wait].
-	Proposed
-	// Pending is set by an asynchronous Append. Call [Pending.Poll] to check the outcome without
-	// blocking.
-	Pending *Pending
-	// Timing records how long each phase of a synchronous Append took. It is set even if Append
-	// fails while waiting for a leader or for the outcome.
-	Timing Timing
-	batch  *batch
-}
-
-// Wait blocks until the outcome of an asynchronous [Group.Append] is known, or ctx is done. Its
-// errors are those of Append. After a synchronous Append, Wait returns nil at once. Only one
-// goroutine may call Wait.
-func (r *Receipt) Wait(ctx context.Context) (err error) {
-	if r.Pending != nil {
-		r.Proposed, err = r.Pending.Wait(ctx)
-	}
-	return err
-}
-
-// Entry describes the entry that holds the i-th body passed to [Group.Append], counting from 0.
-// Call it only after the append has succeeded.
-func (r Receipt) Entry(i int) Proposed {
-	if r.batch == nil && i == 0 {
-		return r.Proposed
-	}
-	out, places := r.Proposed, r.batch.places
-	out.Index -= raft.Index(len(places) - 1 - i)
-	out.Position, out.Length = places[i].position, places[i].length
-	return out
-}
-
 // Append adds one entry for each body to the group's log. By default it blocks until the entries
 // are committed or ctx is done. In a store or your own state machine, it also waits until they are
 // applied. Unless o.Async is set, you may reuse the bodies once Append returns. With AckAll, ctx may
@@ -93,98 +54,59 @@ func (r Receipt) Entry(i int) Proposed {
 // *NotLeaderError, ErrTooLarge (above [Group.MaxBody], or 16 MiB for a batch), ErrLogOnly, ErrDiskFull,
 // ErrNotAdmitted, ErrStateLost, ErrBehind, ErrOtherCluster, ErrClosed, *FailedError and ctx's error.
 func (g *Group) Append(ctx context.Context, o AppendOptions, bodies ...[]byte) (Receipt, error) {
-	if err := ctx.Err(); err != nil {
-		return Receipt{}, err // once queued, the entries could not be cancelled
-	}
-	var leaderAt raft.Monotonic
-	for role := (RoleState{}); ; leaderAt = g.r.node.opts.Clock.Monotonic() {
-		g = g.current()
-		receipt, err := g.tryAppend(ctx, o, nil, bodies)
-		err = g.unlessRetiring(err)
-		receipt.Timing.leaderAt = leaderAt
-		if o.Async || !g.mayRetry(err) {
-			return receipt, err
-		}
-		if !o.Forward && (namesLeader(err) || !outcome.AwaitsElection(ctx)) {
-			return receipt, err
-		}
-		if role, err = g.AwaitLeader(ctx, role.Seq); err != nil {
-			return Receipt{Timing: Timing{node: g.r.node, stage: awaitingLeader}}, err
-		}
-	}
+	r, err := g.inner().Append(ctx, replica.AppendOptions(o), bodies...)
+	return Receipt{Proposed: r.Proposed, inner: r}, err
 }
 
-// namesLeader reports whether a refusal says which node leads.
-func namesLeader(refusal error) bool {
-	elsewhere, ok := errors.AsType[*raft.NotLeaderError](refusal)
-	return ok && elsewhere.Leader != raft.None
+// MaxBody returns the maximum size of an entry's body in this group, in bytes.
+func (g *Group) MaxBody() int { return g.inner().MaxBody() }
+
+// Receipt is the result of [Group.Append].
+type Receipt struct {
+	// Proposed describes the last entry that the call appended. After an asynchronous Append, this
+	// field is empty until you call [Receipt.Wait].
+	Proposed
+	inner request.Receipt
 }
 
-// tryAppend is Append for the leader that is known now. s may be nil.
-func (g *Group) tryAppend(ctx context.Context, o AppendOptions, s *Sequence, bodies [][]byte) (r Receipt, err error) {
-	var p *Pending
-	if len(bodies) == 1 {
-		p, err = g.start(o, s, bodies[0], ledger.BodyChecksum(bodies[0]), nil)
-	} else if r.batch, err = g.newBatch(bodies); err == nil {
-		p, err = g.start(o, s, nil, 0, r.batch)
+// Wait blocks until the outcome of an asynchronous [Group.Append] is known, or ctx is done. Its
+// errors are those of Append. After a synchronous Append, Wait returns nil at once. Only one
+// goroutine may call Wait.
+func (r *Receipt) Wait(ctx context.Context) error {
+	if r.inner.Pending == nil {
+		return nil
 	}
-	if err != nil {
-		return r, err
-	}
-	if o.Async {
-		p.wait.Begin(ctx) // The caller may be waiting for an earlier append when the leader is lost.
-		r.Pending = p
-		return r, nil
-	}
-	r.Proposed, err = p.Wait(ctx)
-	r.Timing = Timing{node: g.r.node, batch: p.times.Load(), stage: queuedHere}
-	if p.call != nil {
-		r.Timing.stage = forwardedToLeader
-	}
-	if p.finished {
-		p.recycle()
-	}
-	return r, err
+	err := r.inner.Wait(ctx)
+	r.Proposed = r.inner.Proposed
+	return err
 }
 
-// start queues one entry or a batch, for the owner or for the leader's link. s may be nil.
-func (g *Group) start(o AppendOptions, s *Sequence, body []byte, crc uint64, b *batch) (*Pending, error) {
-	if err := cmp.Or(g.checkAck(o.Ack), g.checkSize(len(body)), g.r.checkFence()); err != nil {
-		return nil, err
-	}
-	term := g.Role().Term // before the leader is chosen, which may then be newer but not older
-	r, leader, err := g.r, raft.None, g.mayPropose()
-	if err != nil && o.Forward {
-		leader, err = g.leaderFor(err)
-	}
-	if err != nil {
-		return nil, err
-	}
-	order := appendOrder{term: term}
-	if s != nil {
-		if order, err = s.next(term); err != nil {
-			return nil, err
-		}
-	}
-	p := r.node.newPending(raft.KindData, body, crc)
-	if o.Async {
-		p.order = order
-		p.sequence = s
-	}
-	p.ack, p.batch = o.Ack, b
-	if leader != raft.None {
-		return g.forward(p, leader)
-	}
-	wake, err := r.proposals.push(p)
-	if err != nil {
-		p.recycle()
-		return nil, err
-	}
-	if wake {
-		if r.yield.concurrentWriters.Load() {
-			r.yield.yieldToCallers()
-		}
-		r.owner.work.add(r)
-	}
-	return p, nil
+// Entry describes the entry that holds the i-th body passed to [Group.Append], counting from 0.
+// Call it only after the append has succeeded.
+func (r Receipt) Entry(i int) Proposed {
+	r.inner.Proposed = r.Proposed
+	return r.inner.Entry(i)
+}
+
+// Sequence appends to a log asynchronously and without holes: an entry is committed only if all
+// earlier entries of the sequence are committed before it. Other callers' entries may lie between
+// them.
+//
+// Any failed append ends the sequence, even one that fails with ErrBusy, so limit the appends that
+// you have in flight. A change of leader ends it unless all its entries are known to be committed.
+// Later appends then fail with [ErrSequenceBroken].
+//
+// A Sequence is safe for concurrent use, and need not be closed.
+type Sequence struct{ inner *replica.Sequence }
+
+// NewSequence returns a Sequence whose appends use the given options. Async is implied.
+func (g *Group) NewSequence(o AppendOptions) *Sequence {
+	return &Sequence{g.inner().NewSequence(replica.AppendOptions(o))}
+}
+
+// Append is an asynchronous [Group.Append] that continues the sequence. It has the same errors, and
+// ErrSequenceBroken. In a group with a state machine, it fails with ErrLogOnly.
+func (s *Sequence) Append(ctx context.Context, bodies ...[]byte) (Receipt, error) {
+	r, err := s.inner.Append(ctx, bodies...)
+	return Receipt{Proposed: r.Proposed, inner: r}, err
 }

@@ -1,276 +1,92 @@
 package node
 
 import (
-	"cmp"
 	"context"
-	"errors"
-	"fmt"
-	"slices"
 
-	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
-	"github.com/ledgerkv/ledgerkv/internal/cluster/identity"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
-// Cluster is what a node knows about its cluster.
-type Cluster struct {
-	// ID is the cluster's random ID. It is empty until the node has formed or joined a cluster. A cluster
-	// from before release 0.4 gets one when its catalog begins.
-	ID string
-	// Nodes are the members. Groups are the groups, including those that have no replica on this node.
-	// While Unavailable is set, they may be outdated or incomplete.
-	Nodes  []ClusterNode
-	Groups []ClusterGroup
-	// Catalog lists the replicas of the catalog, the cluster's replicated record of its nodes and groups.
-	// It is empty until the catalog has begun. A node that is alone begins it when it first needs it.
-	Catalog Configuration
-	// Unavailable says why the catalog can't be changed through this node, or is nil. Existing groups serve
-	// without the catalog.
-	Unavailable error
-	// Failed is a *FailedError if this node's replica of the catalog has stopped, for example after a failed
-	// flush. As for any other replica, restart the node once the cause is fixed.
-	Failed error
-	// Waiting says whom an empty node waits for to form a cluster or to join one, or is nil.
-	Waiting error
-	// Conflicts describes the nodes that have recently disagreed with this one about their cluster.
-	Conflicts []string
-	// Voters is the number of voters that the cluster maintains (see [Options.Voters]), or 0 if operators
-	// manage the members.
-	Voters int
-	// Warning says why this node's settings for membership are unsafe or not in effect, or is empty.
-	Warning string
-}
+// Admitted reports whether the node takes part in its groups. An initial member (see Options.Peers)
+// with a new directory is admitted once all other initial members have accepted it.
+func (n *Node) Admitted() bool { return n.inner().Admitted() }
 
-// ClusterNode is a member of a cluster.
-type ClusterNode struct {
-	ID      NodeID
-	Address string
-	// Voter is false if the node is meant to be a learner.
-	Voter bool
-	// ReplacedBy is the node that is taking this one's place, or empty.
-	ReplacedBy NodeID
-	// Zone is the node's [Options.Zone].
-	Zone string
-	// Leaving is set if the node has announced that it stops, and Absent if it has stopped answering. Both are
-	// recorded only with [Options.Voters].
-	Leaving, Absent bool
-}
+// WaitAdmitted blocks until this node takes part in its groups (see [Node.Admitted]), the node is
+// closed, or ctx is done.
+func (n *Node) WaitAdmitted(ctx context.Context) error { return n.inner().WaitAdmitted(ctx) }
 
-// Placement is the part of a group's definition that [Node.CreateGroup] adds.
-type Placement struct {
-	// Replicas is the number of nodes that hold the group, or 0 for all nodes.
-	Replicas int
-	// Settings are up to 1,024 bytes for the program that opens the replicas. The node only stores them.
-	Settings string
-}
+// StartJoin starts joining the cluster in the background. A node needs it to use Options.Seeds,
+// and to rejoin. Call StartJoin after you have opened all groups. It does not
+// block, and does nothing if the node does not need to join.
+func (n *Node) StartJoin() { n.inner().StartJoin() }
 
-// ClusterGroup is a group of a cluster.
-type ClusterGroup struct {
-	HeldGroup
-	// Placement is nil unless the group was created with [Node.CreateGroup].
-	Placement *Placement
-	// Local is set if this node holds a replica, or is to open one with [Node.OpenGroup].
-	Local bool
-	// Starting is set until a majority of the group's voters has opened it.
-	Starting bool
-	// Members are those that the group's leader has last reported. IntendedVoters is how many of them are
-	// meant to vote. Both are zero if they are unknown.
-	Members        Configuration
-	IntendedVoters int
-}
+// WaitJoined waits for this node to join its cluster: it blocks until [Node.Joining] returns nil.
+// If ctx is done first, it returns an error that wraps both ctx's error and the error from Joining.
+// WaitJoined returns ErrJoinRefused as soon as Joining returns that error, and ErrClosed if the
+// node is closed. After a timeout or a refusal, the node keeps trying to join, unless the cluster
+// has removed it.
+func (n *Node) WaitJoined(ctx context.Context) error { return n.inner().WaitJoined(ctx) }
 
-// ErrNoCatalog means that the cluster's catalog is not available. Nothing was done.
-var ErrNoCatalog = errors.New("node: the cluster's catalog is not available")
+// Joining returns an error while a node with Options.Seeds or Options.Rejoin has yet to join its
+// cluster. The error says what the node is waiting for or why it was refused. Joining does not
+// block.
+//
+// With [Options.Voters], Joining also returns an error after each start, until the cluster can do without
+// any one other node: the votes that have to move have moved, and a spare could take one.
+func (n *Node) Joining() error { return n.inner().Joining() }
 
-// Lineage returns the cluster's ID, followed by the IDs of up to 16 clusters that it was restored or
-// recovered from, the latest first. It returns nil if the node has no cluster ID; see Cluster.ID.
-func (n *Node) Lineage() []string { return n.identity.clusterFile().Strings() }
+// Cluster returns what this node knows about its cluster, without asking other nodes.
+func (n *Node) Cluster() Cluster { return n.inner().Cluster() }
 
 // ClusterChanged returns a channel that is closed when the ID, nodes or groups of [Node.Cluster] may have
 // changed. Call it before Cluster.
-func (n *Node) ClusterChanged() <-chan struct{} { return *n.catalog.changed.Load() }
-
-// Cluster returns what this node knows about its cluster, without asking other nodes.
-func (n *Node) Cluster() Cluster {
-	s := n.catalog.state()
-	c := Cluster{ID: n.identity.clusterFile().ID.String(), Groups: n.catalog.clusterGroups(s)}
-	c.Conflicts, _ = n.identity.conflicts()
-	if reason := n.Fenced(); reason != nil {
-		c.Conflicts = append([]string{reason.Error()}, c.Conflicts...)
-	}
-	c.Waiting = n.internals.Finder.Waiting()
-	if r := n.catalog.replica(); r != nil {
-		c.Catalog = r.configuration.Load().Configuration.Clone()
-		if r.failed() {
-			c.Failed = r.failure.Load()
-		}
-	}
-	if n.identity.hasCatalog() || n.hasOtherMembers() {
-		c.Unavailable = n.catalog.catalogProblem()
-	}
-	c.Nodes = clusterNodes(s)
-	c.Voters = int(s.Target)
-	c.Warning = cmp.Or(n.catalog.outgrownSeeds(s), n.catalog.pendingSettings(s))
-	return c
-}
-
-func clusterNodes(s *catalog.State) (nodes []ClusterNode) {
-	for _, x := range s.Nodes {
-		if x.Role != catalog.Removed {
-			nodes = append(nodes, ClusterNode{
-				ID: x.ID, Address: x.Address, Voter: x.Role == catalog.Voter, ReplacedBy: x.ReplacedBy,
-				Zone: x.Zone, Leaving: x.Leaving, Absent: x.Absent,
-			})
-		}
-	}
-	return nodes
-}
+func (n *Node) ClusterChanged() <-chan struct{} { return n.inner().ClusterChanged() }
 
 // ReadCluster is like [Node.Cluster], but its result includes all changes that were committed before the
 // call. It fails with ErrNoCatalog if ctx is done before the catalog has a quorum.
-func (n *Node) ReadCluster(ctx context.Context) (Cluster, error) {
-	err := n.internals.Finder.CatchUp(ctx)
-	return n.Cluster(), err
+func (n *Node) ReadCluster(ctx context.Context) (Cluster, error) { return n.inner().ReadCluster(ctx) }
+
+// CreateGroup adds a group to the cluster's catalog, which chooses its ID. It blocks until a majority of the
+// group's voters has opened the group. Each node's program opens the groups that [Node.Cluster] lists as
+// Local; package kv does that for its stores and logs. The group has all its voters from the start.
+//
+// If a dropped group had the name, CreateGroup first waits until each of that group's nodes has confirmed the drop or
+// was removed. It gives up when ctx ends, or after 10 minutes if ctx has no deadline, and names those nodes.
+//
+// After ErrUncertain the group may exist. After any other error, such as ErrGroupExists or ErrNoCatalog,
+// nothing was done.
+func (n *Node) CreateGroup(ctx context.Context, g NewGroup) (ClusterGroup, error) {
+	return n.inner().CreateGroup(ctx, g)
 }
 
-// clusterGroups merges the groups of the catalog, the cluster file and the node file.
-func (c *catalogLoop) clusterGroups(s *catalog.State) (all []ClusterGroup) {
-	n := c.node
-	file := n.identity.clusterFile()
-	heldGroups := n.identity.heldGroups()
-	held := make(map[string]HeldGroup, len(heldGroups))
-	for _, g := range heldGroups {
-		held[g.Name] = g
-	}
-	known := knownGroups(s, file, heldGroups)
-	all = slices.Grow(all, len(known))
-	for _, d := range known {
-		if x, listed := c.clusterGroup(s, file, held, d); listed {
-			all = append(all, x)
-		}
-	}
-	return all
+// DropGroup removes a group and all its data from the cluster. It blocks until the group can commit no more
+// writes. Its replicas then fail with ErrGroupDropped, and delete their logs after Options.KeepDropped. The
+// name can be used again, but not the ID.
+//
+// After ErrUncertain, repeat the call. After any other error, such as ErrNoGroup or ErrNoCatalog, nothing
+// was done.
+func (n *Node) DropGroup(ctx context.Context, name string) error {
+	return n.inner().DropGroup(ctx, name)
 }
 
-// clusterGroup describes one of knownGroups. held has the groups of the node file by name.
-func (c *catalogLoop) clusterGroup(
-	s *catalog.State, file *identity.File, held map[string]HeldGroup, d HeldGroup,
-) (x ClusterGroup, listed bool) {
-	n := c.node
-	_, closing := c.closing.Load(d.ID)
-	x = ClusterGroup{HeldGroup: d, Local: held[d.Name] == d && !closing}
-	// A dropped replica is listed until it was opened, so that the state of its machine is dropped, too.
-	if s.IsDropped(catalog.Definition(d)) && (!x.Local || n.replica(d.ID) != nil) {
-		return x, false
-	}
-	placement := file.Group(d.ID).Placement
-	if g := s.Group(catalog.Definition(d)); g != nil {
-		_, nameTaken := held[d.Name]
-		createdAtRunTime := placement != nil
-		mayOpen := createdAtRunTime && !nameTaken && !g.Waits() && s.Predecessor(g) == nil
-		isToOpen := mayOpen && s.Places(g, n.ID())
-		x.Local = x.Local || isToOpen
-		x.Starting = !g.Active && !g.Resumes() // The archive must not take a group that waits there for a dropped one.
-		x.Members = g.Members.Clone()
-		x.IntendedVoters = s.IntendedVoters(g)
-		placement = g.Placement
-	} else if r := n.replica(d.ID); r != nil {
-		x.Members = r.configuration.Load().Configuration.Clone()
-	}
-	if placement != nil {
-		x.Placement = &Placement{int(placement.Replicas), placement.Settings}
-	}
-	return x, true
+// ChangeMembers changes the members of the whole cluster, with one write to its catalog. It blocks until the
+// groups have made the changes, as [Group.ChangeMembers] does. A new node is added to the groups that are on all
+// nodes. A group with a fixed number of replicas moves from a removed voter to another one.
+//
+// The changes are first checked in this node's groups. After ErrUncertain, the cluster may have recorded
+// the changes, and then completes them by itself; repeat the call to wait for that. After any other error
+// nothing was done.
+func (n *Node) ChangeMembers(ctx context.Context, changes []raft.MemberChange) error {
+	return n.inner().ChangeMembers(ctx, changes)
 }
 
-// knownGroups returns the groups of the catalog, the cluster file and the node file, sorted by ID. The
-// first of these that lists a group decides whether it exists.
-func knownGroups(s *catalog.State, file *identity.File, held []HeldGroup) []HeldGroup {
-	known := make([]HeldGroup, 0, len(s.Groups))
-	for i := range s.Groups {
-		if g := &s.Groups[i]; !g.Hidden() {
-			known = append(known, HeldGroup(g.Definition))
-		}
-	}
-	for _, g := range file.Groups {
-		if !g.Dropped && s.Group(g.Definition) == nil {
-			known = append(known, HeldGroup(g.Definition))
-		}
-	}
-	for _, g := range held {
-		if d := catalog.Definition(g); file.Group(g.ID).Definition != d && s.Group(d) == nil {
-			known = append(known, g)
-		}
-	}
-	slices.SortFunc(known, func(a, b HeldGroup) int {
-		if a.ID != b.ID {
-			return cmp.Compare(a.ID, b.ID)
-		}
-		return cmp.Compare(a.String(), b.String()) // Nodes disagree about the group, which is rare.
-	})
-	return known
-}
+// Timeline returns the Raft term in which the cluster began after its latest [Restore] or
+// kv.Recover. It returns 0 if the cluster was never restored or recovered. A node that joins learns
+// that term from its peers.
+func (n *Node) Timeline() Term { return n.inner().Timeline() }
 
-// hasOtherMembers reports whether the node has, or waits for, a group with other members.
-func (n *Node) hasOtherMembers() bool {
-	return slices.ContainsFunc(n.dataReplicas(), func(r *replica) bool {
-		c := r.configuration.Load().Configuration
-		return n.hasOthers(c) || (len(c.Members) == 0 && n.identity.joined())
-	})
-}
+// Lineage returns the cluster's ID, followed by the IDs of up to 16 clusters that it was restored or
+// recovered from, the latest first. It returns nil if the node has no cluster ID; see Cluster.ID.
+func (n *Node) Lineage() []string { return n.inner().Lineage() }
 
-// catalogProblem returns why the catalog can't be changed through this node now, or nil.
-func (c *catalogLoop) catalogProblem() error {
-	n := c.node
-	var why string
-	r := c.replica()
-	self := c.state().Node(n.ID())
-	switch problem := c.problem.Load(); {
-	case r == nil && problem != nil:
-		why = (*problem).Error()
-	case r == nil:
-		why = "it begins once all members run and can reach each other"
-	case r.failed():
-		why = r.failure.Load().Error()
-	case c.catalogIsOutdated():
-		why = "most of its voters have left the groups; if an older release has replaced them, stop all nodes, " +
-			"and remove CLUSTER and catalog from their directories, which gives the cluster a new ID"
-	case !r.isMember():
-		why = fmt.Sprintf("%s is not a member of the cluster", n.ID())
-	case r.roles.load().Leader == raft.None || self == nil:
-		why = fmt.Sprintf("waiting for a leader, which needs a majority of %q; %s",
-			r.configuration.Load().Configuration.Voters(), noQuorumManual)
-	case self.Unlisted:
-		why = *cmp.Or(n.groupLoader.obstacle.Load(), new("it is recording the groups; after a restore it reads the archive"))
-	default:
-		return nil
-	}
-	return fmt.Errorf("%w: %s", ErrNoCatalog, why)
-}
-
-// Starting returns an error while a new replica waits for the cluster's catalog to start its group. The error
-// says what it waits for. Starting does not block.
-func (g *Group) Starting() error {
-	g = g.current()
-	r, n := g.r, g.r.node
-	if len(r.configuration.Load().Configuration.Members) > 0 {
-		return nil
-	}
-	s := n.catalog.state()
-	switch x := s.Group(r.definition()); {
-	case x != nil && !x.Active && s.Unlisted() != raft.None:
-		return fmt.Errorf("node: the group starts once %s has recorded its groups; start or remove that node", s.Unlisted())
-	case x != nil && x.MayRunElsewhere():
-		return errors.New("node: the group is older than the catalog, and may run on other nodes; " +
-			"add this node to it there, or, if it has never run, drop it and declare it with another ID")
-	case x != nil && !x.Active:
-		return fmt.Errorf("node: the group starts once a majority of %q has opened it with the same settings",
-			x.Members.Voters())
-	case x == nil && s.CheckDeclare(r.definition()) != nil:
-		return fmt.Errorf("node: %w", s.CheckDeclare(r.definition()))
-	case !r.life.dormant.Load():
-		return nil
-	}
-	return cmp.Or(n.catalog.catalogProblem(),
-		errors.New("node: the replica is being registered in the cluster's catalog"))
-}
+// Rehearsal reports whether the cluster was restored or recovered as a rehearsal; see RestoreOptions.Rehearsal.
+func (n *Node) Rehearsal() bool { return n.inner().Rehearsal() }

@@ -2,210 +2,32 @@ package node
 
 import (
 	"context"
-	"errors"
-	"fmt"
 
-	"github.com/ledgerkv/ledgerkv/internal/base/fs"
-	"github.com/ledgerkv/ledgerkv/ledger"
+	"github.com/ledgerkv/ledgerkv/internal/node/replica"
 	"github.com/ledgerkv/ledgerkv/raft"
-	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 
 // Group is this node's replica of one Raft group. It is safe for concurrent use.
-type Group struct{ r *replica }
+type Group groupHandle
+
+// groupHandle has no exported fields. Package bridge converts to it.
+type groupHandle = replica.Group
+
+func (g *Group) inner() *replica.Group { return (*groupHandle)(g) }
 
 // ID returns the number that identifies the group in its cluster (GroupOptions.ID).
-func (g *Group) ID() GroupID { return g.r.opts.ID }
+func (g *Group) ID() GroupID { return g.inner().ID() }
 
 // Name returns the name with which the group was opened (GroupOptions.Name).
-func (g *Group) Name() string { return g.r.opts.Name }
+func (g *Group) Name() string { return g.inner().Name() }
 
-// maxEntryBytes bounds an entry whatever the size of the segments: one has to fit a frame.
-const maxEntryBytes = 16 << 20
-
-// MaxBody returns the maximum size of an entry's body in this group, in bytes.
-func (g *Group) MaxBody() int {
-	return int(min(g.r.opts.SegmentSize/4, maxEntryBytes)) - raft.RecordHeaderSize
-}
-
-// checkSize returns an error if a body is too large.
-func (g *Group) checkSize(bytes int) error {
-	if bytes > g.MaxBody() {
-		return fmt.Errorf("%w: %d bytes, at most %d", ErrTooLarge, bytes, g.MaxBody())
-	}
-	return nil
-}
-
-// mayPropose returns an error if this replica can't propose anything.
-func (g *Group) mayPropose() error {
-	if err := g.usable(); err != nil {
-		return err
-	}
-	if s := g.r.roles.load(); s.Role != raft.Leader {
-		g.r.wakeIfQuiet()
-		return &raft.NotLeaderError{Leader: s.Leader}
-	}
-	return g.Serving()
-}
-
-// usable returns an error if the replica can't serve any request.
-func (g *Group) usable() error {
-	if g.retired() {
-		return errStartingOver
-	}
-	if f := g.r.failure.Load(); f != nil {
-		return f
-	}
-	if g.r.node.stopping() {
-		return g.unlessRetiring(ErrClosed)
-	}
-	if !g.r.node.identity.admitted() {
-		return ErrNotAdmitted
-	}
-	return nil
-}
-
-// Serving returns nil unless the data of this replica's state machine is damaged or incomplete. In
-// that case, it returns an error that wraps [ErrStateLost]. Call Serving before you read directly
-// from the state machine (see [Group.Machine]). If the replica was closed while its node keeps
-// running, Serving returns a *FailedError. Serving does not block.
-func (g *Group) Serving() error {
-	g = g.current()
-	if g.retired() {
-		return errStartingOver
-	}
-	if err := g.r.closedError(); err != nil {
-		return err
-	}
-	if l := g.r.snapshots.lostState.Load(); l != nil {
-		return l.err
-	}
-	return nil
-}
-
-// AppendError returns an error while this replica refuses the leader's entries as incompatible.
-// Such entries either contradict the replica's log, or need an entry format (see [Group.Format])
-// that this node does not support. AppendError does not block.
-func (g *Group) AppendError() error {
-	g = g.current()
-	if refused := g.r.status.refusedBecause.Load(); refused != nil {
-		return *refused
-	}
-	return nil
-}
-
-// MismatchedPeers returns the peers that are known to have opened a different group under this
-// group's ID. Two groups differ if their names or segment sizes differ, or if only one of them has
-// a state machine. This node ignores those peers' messages for this group. MismatchedPeers does not
-// block.
-func (g *Group) MismatchedPeers() (peers []NodeID) {
-	g = g.current()
-	g.r.mismatchedPeers.Range(func(id, _ any) bool {
-		peers = append(peers, id.(NodeID))
-		return true
-	})
-	return peers
-}
-
-// Self returns the Member that describes this node in the group's current membership (see
-// [Group.Members]). The second result is false if this node is not listed there. Self does not
-// block.
-func (g *Group) Self() (Member, bool) {
-	g = g.current()
-	return g.r.configuration.Load().Configuration.Member(g.r.node.ID())
-}
-
-// Removed reports whether this node was told that it is no longer a member of the group. Removed
-// does not block.
-func (g *Group) Removed() bool { return g.current().r.status.removed.Load() }
-
-// Fail stops the replica as if the state machine had failed to apply an entry. Call Fail if the
-// state machine has become unreadable. Fail returns the resulting *FailedError, and does not block.
-// If cause wraps statemachine.ErrDamaged and the node can repair the damage, the replica keeps
-// running and Fail returns ErrStateLost.
-func (g *Group) Fail(cause error) error {
-	g = g.current()
-	// A late read of an abandoned machine says nothing about the engine that replaces its own.
-	lost := g.r.snapshots.lostState.Load()
-	late := lost != nil && lost.abandoned && errors.Is(cause, statemachine.ErrDamaged)
-	if late || g.r.repairEngine(cause) {
-		return stateLost(cause)
-	}
-	g.r.fail(cause)
-	return g.r.failure.Load()
-}
-
-// WaitApplied blocks until this replica has applied the entry at index, or ctx is done. It returns
-// nil, ErrStateLost, ErrNotAdmitted, ErrClosed, a *FailedError, or ctx's error.
-func (g *Group) WaitApplied(ctx context.Context, index Index) error {
-	g = g.current()
-	return g.awaitIndex(ctx, readWait{index: index})
-}
-
-// awaitIndex makes the caller wait as x describes.
-func (g *Group) awaitIndex(ctx context.Context, x readWait) error {
-	if err := errors.Join(g.usable(), g.Serving()); err != nil || g.Applied() >= x.index {
-		return err
-	}
-	p := g.r.node.newPending(kindNoEntry, nil, 0)
-	x.caller = p
-	if !g.r.readWaiting.wait(x, &g.r.progress.applied) {
-		p.recycle()
-		return nil
-	}
-	_, err := p.Wait(ctx)
-	if p.finished {
-		p.recycle()
-	} else {
-		g.r.readWaiting.forget(p)
-	}
-	return g.unlessRetiring(err)
-}
-
-// Applied returns the index of the last log entry that this replica has applied.
-func (g *Group) Applied() Index { return Index(g.current().r.progress.applied.load()) }
-
-// Committed returns the index of the last log entry that this replica knows to be committed.
-func (g *Group) Committed() Index { return Index(g.current().r.progress.commit.load()) }
-
-// Synced returns the index of the last log entry that is durable on this replica. The index can
-// decrease when an uncommitted entry is replaced.
-func (g *Group) Synced() Index { return Index(g.current().r.progress.synced.Load()) }
-
-// SnapshotBytes returns the size in bytes of this replica's latest usable snapshot, or 0 if it has
-// none.
-func (g *Group) SnapshotBytes() uint64 { return g.current().r.snapshots.newest().bytes }
-
-// BytesSinceSnapshot returns the size of the applied log entries that follow this replica's latest usable snapshot. A
-// state machine without durable state replays them when the node starts.
-//
-// BytesSinceSnapshot is exported for LedgerKV's own packages. Applications don't need it.
-func (g *Group) BytesSinceSnapshot() uint64 {
-	g = g.current()
-	end := g.r.snapshots.newest().end
-	return max(g.r.progress.appliedEnd.load(), end) - end
-}
-
-// Machine returns the group's state machine, or nil if the group is a log. Do not keep the result,
-// because installing a snapshot replaces the machine.
-func (g *Group) Machine() statemachine.Machine {
-	g = g.current()
-	if m := g.r.snapshots.current.Load(); m != nil {
-		return m.machine
-	}
-	return nil
-}
+// Starting returns an error while a new replica waits for the cluster's catalog to start its group. The error
+// says what it waits for. Starting does not block.
+func (g *Group) Starting() error { return g.inner().Starting() }
 
 // Role returns this replica's current Raft role and term, and the leader that it knows.
 // [Group.AwaitRole] waits for the role to change.
-func (g *Group) Role() RoleState {
-	g = g.current()
-	s := g.r.roles.load()
-	if g.retired() {
-		return g.retiredRole()
-	}
-	return s
-}
+func (g *Group) Role() RoleState { return g.inner().Role() }
 
 // AwaitRole waits for this replica's [RoleState] to change. Pass the Seq field of the last
 // RoleState that you saw. AwaitRole blocks until the current Seq is greater, or ctx is done.
@@ -216,71 +38,16 @@ func (g *Group) Role() RoleState {
 // failure. A call with the final state's Seq returns the failure as its error. Any error other than
 // ctx's error means that this replica is not the leader.
 func (g *Group) AwaitRole(ctx context.Context, after uint64) (RoleState, error) {
-	for {
-		g = g.current()
-		s, err := g.r.roles.await(ctx, g.r.node.stop, after)
-		if !g.retired() {
-			return s, err
-		}
-		if s = g.retiredRole(); s.Seq > after {
-			return s, nil
-		}
-		if g.awaitSuccessor(ctx) != nil {
-			return s, ctx.Err()
-		}
-	}
+	return g.inner().AwaitRole(ctx, after)
 }
 
-// Ledger returns the replica's log, for reading. Entries with an index above [Group.Committed] may
-// still be replaced.
-func (g *Group) Ledger() *ledger.Ledger { return g.current().r.ledger }
-
-// Record returns the committed entry at the given index of this replica's log. Its errors include
-// *ledger.CompactedError, ErrNotCommitted and *ledger.CorruptionError. It returns ErrNotReady while
-// [Group.WaitTrims] would block.
-func (g *Group) Record(index Index) (ledger.Record, error) {
-	g = g.current()
-	if err := g.r.closedError(); err != nil {
-		return ledger.Record{}, err
-	}
-	// A snapshot that is being installed moves the log's base before the commit index.
-	if last := max(g.Committed(), g.r.ledger.BaseID().Index); index > last || index == 0 {
-		return ledger.Record{}, fmt.Errorf("%w: index %d, the last one is %d", ErrNotCommitted, index, last)
-	}
-	if err := g.checkTrimmed(index); err != nil {
-		return ledger.Record{}, err
-	}
-	return g.r.ledger.Record(index)
-}
-
-// ask runs f on the owner and waits for its answer.
-func (g *Group) ask(ctx context.Context, f func(*driver) error) error {
-	if err := g.usable(); err != nil {
-		return err
-	}
-	select {
-	case err := <-g.r.askOwner(f):
-		return err
-	case <-g.r.node.stop:
-		return ErrClosed
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-}
-
-// askOwner runs f on the owner. The channel receives f's result, or the replica's error if it stops
-// first. Any goroutine.
-func (r *replica) askOwner(f func(*driver) error) <-chan error {
-	answer := make(chan error, 1)
-	r.runOnOwner(func(d *driver) {
-		if failure := d.r.failure.Load(); failure != nil {
-			answer <- failure
-			return
-		}
-		answer <- f(d)
-	})
-	return answer
-}
+// WaitReady blocks until this replica is the leader and RoleState.Ready is true, and returns that
+// RoleState. The program can then start work that only the leader may do, such as acting as a
+// message broker's master. While that work runs, watch for role changes with [Group.AwaitRole].
+// Stop the work when AwaitRole returns an error, a state that is not Ready, or a state with a
+// higher Term. Term can serve as an epoch number, because each new leader has a higher Term than
+// all earlier ones. WaitReady returns the same errors as AwaitRole.
+func (g *Group) WaitReady(ctx context.Context) (RoleState, error) { return g.inner().WaitReady(ctx) }
 
 // Transfer transfers leadership to another voter. It blocks until this replica sees a new leader or
 // ctx is done. You can identify the voter by its [Node.ID] or by its Options.ID. The leader refuses
@@ -289,70 +56,117 @@ func (r *replica) askOwner(f func(*driver) error) <-chan error {
 // Transfer returns a *NotLeaderError if this replica is not the leader. It returns
 // ErrNotTransferred if the leader gives up the transfer, or if a node other than the target is
 // elected. If the target cannot become the leader, the error says why.
-func (g *Group) Transfer(ctx context.Context, to NodeID) error {
-	g = g.current()
-	before := g.Role()
-	if m, member := g.r.configuration.Load().Configuration.Find(to); member {
-		to = m.ID
-	}
-	if before.Role == raft.Leader && to == g.r.node.ID() {
-		g.r.noteAppointment(before.Term)
-		return nil
-	}
-	if err := g.ask(ctx, func(d *driver) error { return d.transferOnRequest(to) }); err != nil {
-		return err
-	}
-	for s := before; ; {
-		next, err := g.awaitTransfer(ctx, s.Seq)
-		if err != nil {
-			return fmt.Errorf("node: %s has not taken over: %w", to, err)
-		}
-		if s = next; s.Role != raft.Leader && s.Leader == to {
-			return nil
-		}
-		if s.Role != raft.Leader && s.Leader != raft.None {
-			return fmt.Errorf("%w: %s became leader instead of %s", ErrNotTransferred, s.Leader, to)
-		}
-		if s.Err != nil {
-			return s.Err
-		}
-	}
+func (g *Group) Transfer(ctx context.Context, to NodeID) error { return g.inner().Transfer(ctx, to) }
+
+// Members returns a copy of the group's latest membership that this replica knows. That membership
+// may not be committed yet. The result includes the ID of the log entry that contains the
+// membership.
+func (g *Group) Members() raft.ConfigurationEntry { return g.inner().Members() }
+
+// ChangeMembers applies all the given changes to the group's membership atomically. It blocks until
+// the resulting configuration (list of members) is committed or ctx is done, and returns that
+// configuration. If the change uses Raft's joint consensus, the call waits for both phases. If the
+// changes have already been made, ChangeMembers returns the active configuration. For an
+// [raft.AddLearner] change with Promote set, the call waits only until the learner is added. The learner
+// becomes a voter later, when it has caught up. This method changes only this group; it needs no
+// quorum of the cluster's catalog. [Node.ChangeMembers] changes all groups.
+//
+// You can call ChangeMembers on any member of the cluster; a member that is not the leader forwards
+// the changes to the leader. The call waits while there is no leader or another change is under
+// way. If a change adds a node without setting MemberChange.Directory, the call also waits until
+// that node answers at MemberChange.Address.
+//
+// In a group that was created at run time, a node gets its replica before its vote, even with Force. [raft.AddVoter]
+// then takes two steps, and needs the catalog's quorum. The first step checks "seen", and adds a learner with
+// Promote. The second waits for the learner's replica, and makes the remaining changes.
+//
+// A member ID belongs to one data directory forever, so a node that has lost its directory rejoins
+// under a new ID (docs/internals/adr/0005). In a change, you can identify a rejoined member either by its new
+// ID or by its Options.ID.
+//
+// To make the changes conditional, set "seen" to the entry ID of a configuration from
+// [Group.Members] or [Group.Status]. The changes are then made only if that configuration is still
+// active. Pass nil for no condition.
+//
+// If the voters change, the leader first checks that a majority of the resulting voters answers and
+// can store entries. The check takes one round trip. If the check has not passed after twice
+// Options.ElectionTimeout, the call fails with ErrNoMajority. See [raft.Core.ChangeChecked] for the
+// exact conditions. If the group uses checkpoints and one voter remains, the call also waits until that
+// voter leads and has a full snapshot. Both are skipped if any of the changes has Force set.
+//
+// ErrUncertain means that the outcome is unknown; the same request may be repeated on any node.
+// After any other error nothing was done. Those errors include *raft.ChangeError,
+// *raft.ConfigurationChangedError, raft.ErrNoVoterLeft, ErrNoMajority, ErrBusy, ErrClosed and
+// *FailedError. If ctx is done while the call waits, the error wraps both ctx's error and the
+// reason for the wait. If the call returns a *NotLeaderError before ctx is done, this node was
+// removed.
+func (g *Group) ChangeMembers(
+	ctx context.Context, changes []raft.MemberChange, seen *raft.EntryID,
+) (raft.ConfigurationEntry, error) {
+	return g.inner().ChangeMembers(ctx, changes, seen)
 }
 
-// awaitTransfer is AwaitRole for a caller that waits for a transfer. No role changes if the core
-// aborts the transfer, so it also polls the core.
-func (g *Group) awaitTransfer(ctx context.Context, after uint64) (RoleState, error) {
-	for {
-		wait, cancel := context.WithTimeout(ctx, 10*g.r.node.opts.TickInterval)
-		s, err := g.AwaitRole(wait, after)
-		cancel()
-		if err == nil || ctx.Err() != nil {
-			return s, err
-		}
-		givenUp := false
-		err = g.ask(ctx, func(d *driver) error {
-			status := d.core.Status()
-			givenUp = status.Role == raft.Leader && status.Transfer == raft.None
-			return nil
-		})
-		if err != nil || (givenUp && g.Role().Seq == after) {
-			return s, errors.Join(err, ErrNotTransferred)
-		}
-	}
+// Format returns the active entry format, as of the last entry that this replica knows to be
+// committed. The entry format is a version number that determines what the group's log may contain.
+// The leader of a group with a state machine raises it to the highest format that the previous release
+// supports. Format does not block.
+func (g *Group) Format() uint32 { return g.inner().Format() }
+
+// RaiseFormat activates a higher entry format (see [Group.Format]), and blocks until the change is
+// committed or ctx is done. It works on the leader, and on any replica that can forward writes (see
+// AppendOptions.Forward). On the leader, you can pass 0 to select the highest format that this node
+// supports. RaiseFormat does nothing if that format or a higher one is already active. It returns
+// the highest format that this replica knows to be active, which is at least the requested one.
+// Raising the format is permanent: members cannot be downgraded to a LedgerKV release that does not
+// support the format.
+//
+// After ErrUncertain the call can be repeated. After these errors nothing was done:
+// *NotLeaderError, *FormatRefusedError, ErrNotAdmitted, ErrClosed, *FailedError, and
+// raft.ErrConfigurationPending. ErrConfigurationPending means that a membership change or another
+// format change is in progress, or that the leader was only just elected. Retry later in that case.
+func (g *Group) RaiseFormat(ctx context.Context, to uint32) (uint32, error) {
+	return g.inner().RaiseFormat(ctx, to)
 }
 
-// Shortage describes the resource that this replica lacks for writes, such as disk space, and what
-// to do about the shortage. It returns "" if nothing is lacking. It does not block.
-func (g *Group) Shortage() string {
-	g = g.current()
-	if lack := g.r.ledger.Shortage(); lack != nil {
-		return fs.Shortage(lack)
-	}
-	if e := &g.r.node.engines; e.waiting.Load() {
-		return "an engine of this node waits: " + *e.reason.Load()
-	}
-	return ""
+// Fail stops the replica as if the state machine had failed to apply an entry. Call Fail if the
+// state machine has become unreadable. Fail returns the resulting *FailedError, and does not block.
+// If cause wraps statemachine.ErrDamaged and the node can repair the damage, the replica keeps
+// running and Fail returns ErrStateLost.
+func (g *Group) Fail(cause error) error { return g.inner().Fail(cause) }
+
+// SetRetention changes when this replica takes snapshots and how much of its log it keeps. It uses
+// KeepBytes, KeepFor, TrimHours, TrimAnyHourFrom, TrimAnyAgeFrom, ImageEveryBytes and
+// ImageEveryEntries of opts, and ignores the other fields. Zero values mean the defaults. If
+// KeepFor was 0 before, the age of the existing entries is counted from this call. Which entries
+// are trimmed depends on the leader's settings, so call SetRetention on every replica.
+//
+// SetRetention does not block, and changes nothing if the values are invalid.
+func (g *Group) SetRetention(opts GroupOptions) error { return g.inner().SetRetention(opts.inner()) }
+
+// Trim removes the oldest entries of a log-only group (a group without a state machine). The
+// argument "first" is the index of the first entry to keep. Trim can be called on any replica. It
+// blocks until this replica knows that the trim is committed, or until ctx is done. After a
+// successful Trim, [Group.Record] fails for the removed entries. Their disk space is freed in whole
+// segments. A removed entry can still be read through [Group.Ledger] until its segment is freed, or it is
+// about a day old (less with a short archive retention).
+// Trimming entries that are already trimmed does nothing.
+//
+// Trim returns ErrLogOnly for stores and your own state machines. It returns ErrNotCommitted if
+// "first" is greater than the commit index plus 1. Trim's other errors are those of [Group.Append]
+// with AppendOptions.Forward set. It is safe to retry Trim after ErrUncertain.
+func (g *Group) Trim(ctx context.Context, first Index) error { return g.inner().Trim(ctx, first) }
+
+// WaitTrims blocks while this replica may have trimmed the entry at index before a restart, and has
+// yet to learn whether that [Group.Trim] was committed. Index 0 means the oldest entry. For an entry
+// that no trim in the replica's log removes, WaitTrims returns nil at once, even without a leader.
+// Its errors are those of [Group.WaitApplied].
+func (g *Group) WaitTrims(ctx context.Context, index Index) error {
+	return g.inner().WaitTrims(ctx, index)
 }
+
+// SnapshotBytes returns the size in bytes of this replica's latest usable snapshot, or 0 if it has
+// none.
+func (g *Group) SnapshotBytes() uint64 { return g.inner().SnapshotBytes() }
 
 // Status is a replica's state, for monitoring.
 type Status struct {
@@ -372,7 +186,7 @@ type Status struct {
 	// StateLost is non-nil while the data of the replica's state machine is damaged or incomplete;
 	// see [Group.Serving].
 	StateLost error
-	// RetainedFrom is the lowest log index that the state machine needs; see [Group.RetainedFrom].
+	// RetainedFrom is the lowest log index that the state machine needs.
 	// FetchingTo is 0 unless the replica is fetching the log entries that its snapshot refers to.
 	// During that fetch, FetchingTo is the index that the log must reach before the replica serves
 	// reads again.
@@ -392,28 +206,6 @@ type Status struct {
 // Status returns the replica's role, log indexes and other state, for monitoring. It blocks until
 // the goroutine that runs Raft for the group has answered, or ctx is done.
 func (g *Group) Status(ctx context.Context) (Status, error) {
-	g = g.current()
-	r, s := g.r, Status{}
-	var core raft.Status
-	err := g.ask(ctx, func(d *driver) error {
-		core = d.core.Status()
-		return nil
-	})
-	if err == nil { // otherwise the owner may still write to core
-		s.Members, s.Peers, s.Now = core.Configuration, core.Peers, r.node.opts.Clock.Monotonic()
-	}
-	s.Group, s.Name, s.Role = r.opts.ID, r.opts.Name, r.roles.load()
-	s.Commit, s.Applied, s.Synced = g.Committed(), g.Applied(), Index(r.progress.synced.Load())
-	s.DiskFull, s.Damaged = r.space.full.Load() || r.noSpace() || r.ledger.Shortage() != nil, r.damagedPlaces()
-	s.StateLost, s.Format = g.Serving(), g.Format()
-	s.RetainedFrom = g.RetainedFrom()
-	if l := r.snapshots.lostState.Load(); l != nil && l.fetching {
-		s.FetchingTo = l.minIndex
-	}
-	tip := r.ledger.Tip()
-	s.First, s.Last, s.Position, s.Checksum = g.First(), tip.ID.Index, tip.End, tip.Checksum
-	if f := r.failure.Load(); f != nil {
-		return s, nil
-	}
-	return s, err
+	s, err := g.inner().Status(ctx)
+	return Status(s), err
 }

@@ -1,13 +1,9 @@
 package node_test
 
 import (
-	"flag"
-	"os"
 	"testing"
+
+	"github.com/ledgerkv/ledgerkv/internal/node/clustertest"
 )
 
-// Most of these tests wait for timers, so more of them run side by side than there are processors.
-func TestMain(m *testing.M) {
-	_ = flag.Set("test.parallel", "8")
-	os.Exit(m.Run())
-}
+func TestMain(m *testing.M) { clustertest.Main(m) }

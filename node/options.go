@@ -1,33 +1,16 @@
 package node
 
 import (
-	"cmp"
 	"context"
-	"errors"
-	"fmt"
 	"log/slog"
-	"math"
-	"runtime"
-	"slices"
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/internal/base/fs"
-	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
-	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
-	"github.com/ledgerkv/ledgerkv/internal/cluster/identity"
+	"github.com/ledgerkv/ledgerkv/internal/node/config"
 	"github.com/ledgerkv/ledgerkv/node/transport"
-	"github.com/ledgerkv/ledgerkv/raft"
 	"github.com/ledgerkv/ledgerkv/secure"
 	"github.com/ledgerkv/ledgerkv/statemachine"
 	"github.com/ledgerkv/ledgerkv/vfs"
 )
-
-// Peer is an initial member of the cluster.
-type Peer struct {
-	ID NodeID
-	// Address is the member's peer address: the host:port at which other nodes connect to it.
-	Address string
-}
 
 // Options are a node's settings. Zero values mean the defaults.
 type Options struct {
@@ -45,7 +28,7 @@ type Options struct {
 	// nor Seeds is set, the node forms a cluster of one. Such a node opens no port unless Listen is
 	// set.
 	Peers []Peer
-	// Join starts a new node that is to be added to a running cluster; see Node.Invite and
+	// Join starts a new node that is to be added to a running cluster; see [Node.StartJoin] and
 	// Group.ChangeMembers. The node takes part in no group until it is added. With Join, Peers may be
 	// empty. If Peers lists this node and other members, the node also tries to reach those members
 	// at the listed addresses. Join has no effect on a directory that has taken part in a cluster.
@@ -65,7 +48,7 @@ type Options struct {
 	// a single node and nodes with Restore don't wait. Default 35 s.
 	BootstrapWait time.Duration
 	// Voters, from 1 to 9, turns on automatic membership: that many nodes vote, and the others are spares.
-	// The cluster moves the vote of a node that leaves ([Node.Leave]) or is silent to a spare, and forgets
+	// The cluster moves the vote of a node that leaves or is silent to a spare, and forgets
 	// nodes that stay away. Set the same value on every node. Default 0: operators manage the members.
 	Voters int
 	// Zone names the node's failure domain, such as a rack or an availability zone, in up to 64 bytes. The
@@ -97,10 +80,6 @@ type Options struct {
 	// empty unless ClusterID is set. load uses Replicas, Lineage, Begin and TrustClock. After an error the call is
 	// repeated, or the node stops if load has begun to write. See also [Options.RestoresAsFounder].
 	Restore func(ctx context.Context, load func(RestoreOptions) error) error
-	// MayBootstrap, if set, returns nil if the node may form a new cluster, and otherwise why it has to wait.
-	// A kv.Host sets it to check its archive. An empty node calls it every few seconds, and can join a running
-	// cluster whatever it returns. Open waits for the first call, whose ctx ends after a second.
-	MayBootstrap func(ctx context.Context) error
 	// AllowJoin lets new nodes add themselves to the cluster (see Seeds). Any node that can reach
 	// this node's peer port may then join. If TLS is set, the joining node still needs a node
 	// certificate. Set AllowJoin on every member. Without AllowJoin, a new member can join through
@@ -112,7 +91,7 @@ type Options struct {
 	// another port leads there, put that address in Peers. The node then advertises it.
 	Listen string
 	// Client is the address at which the program serves its clients: host:port, at most 255 bytes.
-	// The node advertises this address to its peers ([Node.ClientOf]), but does not listen on it.
+	// The node advertises this address to its peers, but does not listen on it.
 	// Optional.
 	Client string
 	// TLS secures the default Transport's connections. If TLS is nil, anyone who can reach the peer
@@ -176,80 +155,28 @@ type Options struct {
 	KeepDropped time.Duration
 	// Format is the highest entry format that this node supports. An entry format is a version number
 	// that determines the kinds of entries in a log. The node announces Format to its peers, and
-	// refuses to open a log that uses a higher format. Default HighestFormat. Set Format only in
+	// refuses to open a log that uses a higher format. Default: the highest of this release. Set Format only in
 	// tests, to simulate another release of LedgerKV.
 	Format uint32
-	// Manual makes the node start no goroutines for its background loops (see [Loop]). A test
-	// harness then turns each loop itself. Only LedgerKV's simulator can; test with package kv/kvtest.
-	Manual bool
 	// Logger receives messages for operators. Default: slog.Default(). Lines are queued and passed to
 	// the logger's handler in order, so a slow handler never blocks the node. As the 4 MiB queue
 	// fills, new lines are dropped, starting with the least severe. The number of dropped lines is
 	// logged. Open, OpenGroup and Close wait up to about 10 s for the queue to drain. A process that
-	// exits without Close may lose the last lines. With Manual, the handler is called synchronously.
+	// exits without Close may lose the last lines.
 	Logger *slog.Logger
 	// Hooks are callbacks for observing the node.
 	Hooks Hooks
 }
 
-// Hooks are optional callbacks for observing a node. They may be called concurrently, from any
-// goroutine, and must not block. A hook that blocks is reported by [Node.LoopStates] and logged to
-// Options.Logger. The Opening hook is not monitored in this way.
-type Hooks struct {
-	// RoleChanged is called when a replica's role, term, leader or readiness (RoleState.Ready)
-	// changes, and when the replica fails.
-	RoleChanged func(group GroupID, name string, s RoleState)
-	// Failed is called when a replica has stopped because of an error.
-	Failed func(group GroupID, name string, err error)
-	// Damaged is called when the scrubber (see Options.ScrubBytesPerSecond) or a read of the log
-	// finds damage in one of the replica's files. Each pass of the scrubber reports the damage
-	// again.
-	Damaged func(group GroupID, name string, err error)
-	// Repaired is called when damage in a replica's files has been repaired.
-	Repaired func(group GroupID, name string, kind RepairKind)
-	// Flushed is called when a flush has made n batches of a group's writes durable. d is how long
-	// the flush took.
-	Flushed func(group GroupID, n int, d time.Duration)
-	// Connected is called when an outgoing connection to a peer is established; a node has several
-	// connections to each peer. Disconnected is called when an outgoing or incoming connection
-	// breaks.
-	Connected    func(peer NodeID)
-	Disconnected func(peer NodeID, err error)
-	// Refused is called when this node refuses a connection, or another node refuses this node's
-	// connection. peer is the ID that the other side claims, and may be empty. Refused nodes retry,
-	// so the hook may be called often.
-	Refused func(peer NodeID, reason string)
-	// Dropped is called when n messages to or from a peer are dropped, because of a missing or
-	// broken connection or a full queue.
-	Dropped func(peer NodeID, n int)
-	// Image is called when a snapshot has been created, sent or installed. index is the last entry
-	// that the snapshot covers. In a log-only group (see GroupOptions.Factory), a snapshot holds no
-	// application data, and only tells a replica where the log begins.
-	Image func(group GroupID, event SnapshotEvent, index Index)
-	// Opening is called when OpenGroup starts or makes progress. It runs on the goroutine that
-	// called OpenGroup.
-	Opening func(group GroupID, name string, o Opening)
-}
+func (o Options) inner() config.Options { return config.Options{Settings: config.Settings(o)} }
 
-// Opening is the progress of a [Node.OpenGroup] call, as reported to Hooks.Opening.
-type Opening struct {
-	// Step describes the current step, such as "reading the log". It is empty at the start.
-	Step string
-	// Done is the number of bytes that this step has processed, out of Total. Both are 0 if
-	// unknown.
-	Done, Total uint64
-}
+// Validate checks the options. It returns the problems that it finds as one error, or nil if it
+// finds none. Zero values are valid, except that Dir is required.
+func (o Options) Validate() error { return o.inner().Validate() }
 
-// Clock is a node's source of time.
-type Clock interface {
-	// Monotonic returns a time that never decreases. That time must keep advancing while the computer
-	// is suspended. Otherwise a leader could serve stale reads under an expired leader lease
-	// (GroupOptions.Lease) after the computer resumes.
-	Monotonic() Monotonic
-	// Wall returns the wall-clock time in nanoseconds since the Unix epoch. That time may jump.
-	// While it is far from that of most nodes, the node stamps its entries with theirs.
-	Wall() int64
-}
+// RestoresAsFounder reports whether Options.Restore can take effect. It can't on a node that only joins, or whose
+// settings name no address at which other nodes could reach it. Call [Restore] before you open the latter.
+func (o Options) RestoresAsFounder() bool { return o.inner().RestoresAsFounder() }
 
 // GroupOptions are a group's settings. Zero values mean the defaults.
 type GroupOptions struct {
@@ -338,223 +265,12 @@ type GroupOptions struct {
 	// Lease must be the same on every node and at most ElectionTimeout. To allow for clock drift,
 	// 90% of Lease must exceed HeartbeatInterval. Default 0: off.
 	Lease time.Duration
-
-	// These are set by setDefaults if the fields that they name were 0.
-	defaultKeepImages, defaultKeepBytes, defaultImageEveryBytes bool
 }
 
-// The defaults of ImageEveryBytes, and of KeepBytes in a group with a state machine.
-const defaultSnapshotInterval, defaultKeptLog = 256 << 20, 64 << 20
-
-// setName chooses the name of a node that has Voters and no ID. Open stores the name in the node file.
-func (o *Options) setName() {
-	if o.ID != "" || o.Voters == 0 || len(o.Peers) > 0 || o.Dir == "" {
-		return
-	}
-	o.ID = datadir.NodeName(cmp.Or(o.FS, fs.OS), o.Dir, o.randomForName())
-}
-
-// setDefaults replaces zero values with the defaults.
-func (o *Options) setDefaults() {
-	o.ID = cmp.Or(o.ID, "n1")
-	o.Cluster = cmp.Or(o.Cluster, "ledgerkv")
-	o.FS = cmp.Or(o.FS, fs.OS)
-	o.Dir = fs.Resolve(o.FS, o.Dir)
-	if o.Clock == nil {
-		o.Clock = systemClock{}
-	}
-	o.Owners = cmp.Or(o.Owners, min(runtime.GOMAXPROCS(0), 64))
-	o.Format = cmp.Or(o.Format, HighestFormat)
-	o.TickInterval = cmp.Or(o.TickInterval, 10*time.Millisecond)
-	o.ElectionTimeout = cmp.Or(o.ElectionTimeout, 500*time.Millisecond)
-	o.HeartbeatInterval = cmp.Or(o.HeartbeatInterval, 75*time.Millisecond)
-	// The core takes a gap of a quarter of ElectionTimeout for a pause, and would put off its election at every tick.
-	if 4*o.TickInterval >= o.ElectionTimeout && o.TickInterval <= o.HeartbeatInterval {
-		o.TickInterval = min(o.TickInterval, max(time.Millisecond, o.ElectionTimeout/8))
-	}
-	o.BootstrapWait = cmp.Or(o.BootstrapWait, defaultBootstrapWait)
-	o.LeaderTimeout = cmp.Or(o.LeaderTimeout, o.ElectionTimeout)
-	o.QuietAfter = cmp.Or(o.QuietAfter, max(10*time.Second, o.HeartbeatInterval))
-	o.ImageBytesPerSecond = cmp.Or(o.ImageBytesPerSecond, 64<<20)
-	o.ScrubBytesPerSecond = cmp.Or(o.ScrubBytesPerSecond, 1<<20)
-	o.KeepDropped = cmp.Or(o.KeepDropped, defaultKeepDropped)
-	o.ScrubInterval = cmp.Or(o.ScrubInterval, 24*time.Hour)
-	if o.Logger == nil {
-		o.Logger = slog.Default()
-	}
-	o.Seeds = slices.Clone(o.Seeds)
-	if len(o.Seeds) > 0 && !slices.ContainsFunc(o.Peers, func(p Peer) bool { return p.ID == o.ID }) {
-		o.Join, o.Peers = true, nil
-	}
-	if o.Peers = slices.Clone(o.Peers); len(o.Peers) == 0 {
-		o.Peers = []Peer{{ID: o.ID, Address: o.Listen}}
-	}
-	if o.Listen == "" {
-		for _, p := range o.Peers {
-			if p.ID == o.ID {
-				o.Listen = p.Address
-			}
-		}
-	}
-}
-
-// Validate checks the options. It returns the problems that it finds as one error, or nil if it
-// finds none. Zero values are valid, except that Dir is required.
-func (o Options) Validate() error {
-	var faults []error
-	fault := func(format string, args ...any) { faults = append(faults, fmt.Errorf("node: "+format, args...)) }
-	o.setDefaults()
-	if o.Dir == "" {
-		fault("Options.Dir is required")
-	}
-	if len(o.ID) > datadir.MaxNodeIDBytes {
-		fault("Options.ID has %d bytes, at most %d are possible", len(o.ID), datadir.MaxNodeIDBytes)
-	}
-	switch {
-	case !o.Join, o.Listen != "", o.Transport != nil:
-	case len(o.Seeds) > 0: // setDefaults may have set Join.
-		fault("Options.Seeds needs Options.Listen, where the cluster reaches this node; " +
-			"Options.Listen takes host:port, and so does Options.Seeds")
-	default:
-		fault("Options.Join needs Options.Listen, where the cluster reaches this node")
-	}
-	if _, err := identity.Parse(o.ClusterID); err != nil {
-		fault("Options.ClusterID: %w", err)
-	}
-	if o.KeepDropped < 0 {
-		fault("Options.KeepDropped is %s, expected 0 or more", o.KeepDropped)
-	}
-	o.validateJoin(fault)
-	o.validateRejoin(fault)
-	if o.Voters < 0 || o.Voters > catalog.MaxVoters {
-		fault("Options.Voters is %d, expected 0 to %d", o.Voters, catalog.MaxVoters)
-	}
-	if err := catalog.CheckZone(o.Zone); err != nil {
-		fault("Options.Zone: %w", err)
-	}
-	if o.Owners < 1 || o.Owners > 64 {
-		fault("Options.Owners is %d, expected 1 to 64", o.Owners)
-	}
-	if o.TickInterval < time.Millisecond || o.TickInterval > o.HeartbeatInterval {
-		fault("Options.TickInterval is %s, expected 1ms to HeartbeatInterval (%s)", o.TickInterval, o.HeartbeatInterval)
-	}
-	if o.HeartbeatInterval*3 > o.ElectionTimeout {
-		fault("Options.HeartbeatInterval is %s, expected at most a third of ElectionTimeout (%s)",
-			o.HeartbeatInterval, o.ElectionTimeout)
-	}
-	if o.LeaderTimeout < o.ElectionTimeout {
-		fault("Options.LeaderTimeout is %s, expected at least ElectionTimeout (%s)", o.LeaderTimeout, o.ElectionTimeout)
-	}
-	if o.CommitTimeout != 0 && o.CommitTimeout < o.ElectionTimeout {
-		fault("Options.CommitTimeout is %s, expected at least ElectionTimeout (%s)", o.CommitTimeout, o.ElectionTimeout)
-	}
-	if o.QuietAfter > 0 && o.QuietAfter < o.HeartbeatInterval {
-		fault("Options.QuietAfter is %s, expected at least HeartbeatInterval (%s), or a negative time for never",
-			o.QuietAfter, o.HeartbeatInterval)
-	}
-	if o.ImageBytesPerSecond < minSnapshotRate {
-		fault("Options.ImageBytesPerSecond is %d, expected at least 65536", o.ImageBytesPerSecond)
-	}
-	if o.ScrubInterval < o.TickInterval {
-		fault("Options.ScrubInterval is %s, expected at least TickInterval (%s)", o.ScrubInterval, o.TickInterval)
-	}
-	seen := map[NodeID]bool{}
-	for _, p := range o.Peers {
-		switch {
-		case p.ID == "" || len(p.ID) > datadir.MaxNodeIDBytes:
-			fault("Options.Peers has the id %q, expected 1 to %d bytes", p.ID, datadir.MaxNodeIDBytes)
-		case seen[p.ID]:
-			fault("Options.Peers names %s twice", p.ID)
-		case p.Address == "" && len(o.Peers) > 1:
-			fault("Options.Peers has no address for %s", p.ID)
-		}
-		seen[p.ID] = true
-	}
-	if !seen[o.ID] {
-		fault("Options.Peers does not name this node, %s", o.ID)
-	}
-	if err := o.TLS.CheckFiles(); err != nil {
-		fault("Options.TLS: %w", err)
-	}
-	return errors.Join(faults...)
-}
-
-func (o *GroupOptions) setDefaults() {
-	if o.SegmentSize == 0 {
-		o.SegmentSize = 64 << 20
-		if o.Factory != nil {
-			o.SegmentSize = 16 << 20
-		}
-	}
-	if o.ImageEveryBytes == 0 {
-		o.ImageEveryBytes, o.defaultImageEveryBytes = defaultSnapshotInterval, true
-	}
-	o.ImageEveryEntries = cmp.Or(o.ImageEveryEntries, math.MaxUint64)
-	if o.KeepImages == 0 {
-		o.KeepImages, o.defaultKeepImages = 2, true
-	}
-	if o.KeepBytes == 0 && o.Factory != nil {
-		o.KeepBytes, o.defaultKeepBytes = defaultKeptLog, true
-	}
-	o.AppendBytes = cmp.Or(o.AppendBytes, maxAppendBytes)
-	o.InflightBytes = cmp.Or(o.InflightBytes, maxInflightBytes)
-	o.QueueBytes = cmp.Or(o.QueueBytes, 16<<20)
-	o.UnappliedBytes = cmp.Or(o.UnappliedBytes, 64<<20)
-	o.UnsyncedBytes = cmp.Or(o.UnsyncedBytes, 64<<20)
+func (o GroupOptions) inner() config.GroupOptions {
+	return config.GroupOptions{GroupSettings: config.GroupSettings(o)}
 }
 
 // Validate checks the options. It returns the problems that it finds as one error, or nil if it
 // finds none.
-func (o GroupOptions) Validate() error {
-	var faults []error
-	fault := func(format string, args ...any) { faults = append(faults, fmt.Errorf("node: "+format, args...)) }
-	o.setDefaults()
-	if o.ID == 0 {
-		fault("GroupOptions.ID is 0, expected at least 1")
-	}
-	if o.ID == catalog.GroupID {
-		fault("GroupOptions.ID is %d, which is reserved for the cluster's catalog", uint64(o.ID))
-	}
-	if o.Name == "" || len(o.Name) > datadir.MaxNameBytes {
-		fault("GroupOptions.Name has %d bytes, expected 1 to %d", len(o.Name), datadir.MaxNameBytes)
-	}
-	if s := o.SegmentSize; s < 1<<16 || s > 1<<40 || s&(s-1) != 0 {
-		fault("GroupOptions.SegmentSize is %d, expected a power of two from 64 KiB to 1 TiB", s)
-	}
-	if s := o.TrimAnyHourFrom; !(s >= 0 && s <= 1) {
-		fault("GroupOptions.TrimAnyHourFrom is %g, expected a share from 0 to 1", s)
-	}
-	if s := o.TrimAnyAgeFrom; !(s >= 0 && s <= 1) {
-		fault("GroupOptions.TrimAnyAgeFrom is %g, expected a share from 0 to 1", s)
-	}
-	if o.Factory != nil && (o.TrimHours != [24]bool{} || o.watchesDisk()) {
-		fault("GroupOptions.TrimHours, TrimAnyHourFrom and TrimAnyAgeFrom are for groups without a machine: " +
-			"in other groups, snapshots decide how much log is kept")
-	}
-	if o.Lease < 0 {
-		fault("GroupOptions.Lease is %s, expected 0 or more", o.Lease)
-	}
-	if o.AppendBytes > maxAppendBytes {
-		fault("GroupOptions.AppendBytes is %d, expected at most %d", o.AppendBytes, uint64(maxAppendBytes))
-	}
-	if o.InflightBytes > maxInflightBytes {
-		fault("GroupOptions.InflightBytes is %d, expected at most %d", o.InflightBytes, uint64(maxInflightBytes))
-	}
-	if o.TailBytes < 0 {
-		fault("GroupOptions.TailBytes is %d, expected 0 or more", o.TailBytes)
-	}
-	if o.KeepImages < 1 {
-		fault("GroupOptions.KeepImages is %d, expected at least 1", o.KeepImages)
-	}
-	return errors.Join(faults...)
-}
-
-// members returns the bootstrap configuration, in which every initial member votes.
-func (o *Options) members() raft.Configuration {
-	var c raft.Configuration
-	for _, p := range o.Peers {
-		c.Members = append(c.Members, raft.Member{ID: p.ID, Address: p.Address, Voter: true})
-	}
-	slices.SortFunc(c.Members, func(a, b raft.Member) int { return cmp.Compare(a.ID, b.ID) })
-	return c
-}
+func (o GroupOptions) Validate() error { return o.inner().Validate() }

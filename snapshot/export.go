@@ -7,7 +7,7 @@ import (
 )
 
 // Export reads a replica's snapshots and log records for a backup. Package node implements it. An Export delays the
-// trimming of the entries that it has not read yet (see node.LogHold). It needs neither a leader nor a quorum. An
+// trimming of the entries that it has not read yet, up to a limit. It needs neither a leader nor a quorum. An
 // Export is not safe for concurrent use.
 type Export interface {
 	// Ages returns how old a log's entries were when the export began, in an opaque form for ReplicaData.Ages. The

@@ -64,7 +64,7 @@ step_library() {
 }
 
 # The packages whose goroutines serve every write and read. The short form of the step race tests only these.
-concurrent=(./node/... ./ledger ./statemachine/{btree,pebble} ./kv ./kv/{coord,stream,txn} ./kv/mirror/... ./client
+concurrent=(./node/... ./internal/node/... ./ledger ./statemachine/{btree,pebble} ./kv ./kv/{coord,stream,txn} ./kv/mirror/... ./client
 	./internal/api/{limits/budget,session/once,rpc,txscope,txscope/turns} ./internal/base/{fs/journal,logging}
 	./internal/store/{history,watch} ./kv/internal/tests/... ./internal/host/{engines,handover})
 

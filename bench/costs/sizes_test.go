@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/node/bridge"
 	"github.com/ledgerkv/ledgerkv/kv"
 )
 
@@ -64,7 +65,7 @@ func TestManyStreams(t *testing.T) {
 	})
 	require.NoError(t, err)
 
-	export, err := store.Group().Internal().Export(t.Context())
+	export, err := bridge.Group(store.Group()).Export(t.Context())
 	require.NoError(t, err)
 	defer export.Close()
 	snapshot, err := export.NewSnapshot(t.Context())

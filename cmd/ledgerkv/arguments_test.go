@@ -159,7 +159,7 @@ func TestNamesInAnotherEncoding(t *testing.T) {
 	require.NoError(t, os.WriteFile(config.Path(dir),
 		[]byte("{\"cluster\": \"M\xfcller\", \"groups\": [{\"id\": 1, \"name\": \"log\", \"kind\": \"log\"}]}"), 0o644))
 	require.Contains(t, run("server", "--check", "--dir", dir).err, "line 1: the byte 0xfc is not valid UTF-8")
-	n, err := node.Open(node.Options{Dir: dir, Cluster: "M\ufffdller", Manual: true})
+	n, err := node.Open(node.Options{Dir: dir, Cluster: "M\ufffdller", Logger: slog.New(slog.DiscardHandler)})
 	require.NoError(t, err)
 	require.NoError(t, n.Close())
 	require.Regexp(t, "line 1: .* is not UTF-8", run("server", "--check", "--dir", dir).err)

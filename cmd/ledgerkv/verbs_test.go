@@ -16,7 +16,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cluster"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/data"
-	"github.com/ledgerkv/ledgerkv/node"
+	"github.com/ledgerkv/ledgerkv/internal/node/config"
 )
 
 // oneNode starts a single-node cluster for the test.
@@ -281,7 +281,7 @@ func TestFormatVerbs(t *testing.T) {
 	base := freeBase(t)
 	startDev(t, t.TempDir(), base)
 	s := newSession(t, base, 3)
-	newest := uint32(node.HighestFormat)
+	newest := uint32(config.HighestFormat)
 	eventually(t, "leaders", func() bool {
 		return s.run("format", "raise").out == fmt.Sprintf("format %d is active in kv\nformat %[1]d is active in log\n", newest)
 	})
@@ -289,7 +289,7 @@ func TestFormatVerbs(t *testing.T) {
 		s.good("format", "raise", "--to", fmt.Sprint(newest), "--group", "log", "-o", "json"))
 	r := s.run("format", "raise", "--to", fmt.Sprint(newest+1))
 	require.Equal(t, cli.ExitFailed, r.status)
-	require.Contains(t, r.err, fmt.Sprintf("every member has to support format %d", node.HighestFormat+1))
+	require.Contains(t, r.err, fmt.Sprintf("every member has to support format %d", config.HighestFormat+1))
 	require.Equal(t, cli.ExitMisuse, s.run("format", "raise", "--to", "4294967296").status)
 
 	var printed cluster.FormatsJSON
@@ -356,6 +356,6 @@ func TestHelpOfEveryVerb(t *testing.T) {
 	}
 	require.Contains(t, run("table", "rows", "--help").out, "ledgerkv table rows users --index email ann@example.com")
 	r := run("version")
-	require.Contains(t, r.out, fmt.Sprintf("format %d", node.HighestFormat))
-	require.Contains(t, run("version", "-o", "json").out, fmt.Sprintf(`"format": %d`, node.HighestFormat))
+	require.Contains(t, r.out, fmt.Sprintf("format %d", config.HighestFormat))
+	require.Contains(t, run("version", "-o", "json").out, fmt.Sprintf(`"format": %d`, config.HighestFormat))
 }

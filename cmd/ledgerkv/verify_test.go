@@ -13,6 +13,9 @@ import (
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/backup"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
+	"github.com/ledgerkv/ledgerkv/internal/node/bridge"
+	nodeconfig "github.com/ledgerkv/ledgerkv/internal/node/config"
+	"github.com/ledgerkv/ledgerkv/internal/node/instance"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/node"
 )
@@ -22,10 +25,10 @@ import (
 func heldNode(t *testing.T, seed uint64) (dir, one, two string) {
 	t.Helper()
 	dir = t.TempDir()
-	n, err := node.Open(node.Options{Dir: dir, Seed: seed, Manual: true})
+	n, err := instance.Open(nodeconfig.Options{Dir: dir, Seed: seed, Manual: true})
 	require.NoError(t, err)
 	for id, name := range map[node.GroupID]string{1: "one", 2: "two"} {
-		_, err := n.OpenGroup(node.GroupOptions{ID: id, Name: name, SegmentSize: 1 << 16})
+		_, err := n.OpenGroup(bridge.GroupOptions(node.GroupOptions{ID: id, Name: name, SegmentSize: 1 << 16}))
 		require.NoError(t, err)
 	}
 	require.NoError(t, n.Close())

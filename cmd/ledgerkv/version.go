@@ -11,6 +11,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/output"
+	"github.com/ledgerkv/ledgerkv/internal/node/config"
 	"github.com/ledgerkv/ledgerkv/node"
 )
 
@@ -75,10 +76,11 @@ uncommitted changes.`,
 				b := thisBuild()
 				if out == output.JSON {
 					return output.WriteJSON(call.Out, map[string]any{"version": b.version, "commit": b.commit,
-						"format": node.HighestFormat, "protocol": node.ProtocolVersion, "go": runtime.Version()})
+						"format": config.HighestFormat, "protocol": node.ProtocolVersion, "go": runtime.Version()})
 				}
 				_, err := fmt.Fprintf(call.Out, "ledgerkv %s, format %d, protocol %d, %s %s/%s, commit %s\n", b.version,
-					node.HighestFormat, node.ProtocolVersion, runtime.Version(), runtime.GOOS, runtime.GOARCH, b.commit)
+					config.HighestFormat, node.ProtocolVersion,
+					runtime.Version(), runtime.GOOS, runtime.GOARCH, b.commit)
 				return err
 			}
 		},

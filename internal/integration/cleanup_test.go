@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/node/bridge"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
@@ -93,11 +94,11 @@ func TestASmallStoreTrimsByAgeAndThenRests(t *testing.T) {
 		s.passHours(36)
 		require.Greater(t, g.First(), written)
 		// The log's end advances anyway, with the readings of the streams' clock.
-		snapshotEnd := func() uint64 { return uint64(g.Ledger().End()) - g.BytesSinceSnapshot() }
-		snapshot, floor, first := snapshotEnd(), g.RetainedFrom(), g.First()
+		snapshotEnd := func() uint64 { return uint64(g.Ledger().End()) - bridge.Group(g).BytesSinceSnapshot() }
+		snapshot, floor, first := snapshotEnd(), bridge.Group(g).RetainedFrom(), g.First()
 		s.passHours(72)
 		require.Equal(t, snapshot, snapshotEnd())
-		require.Equal(t, floor, g.RetainedFrom())
+		require.Equal(t, floor, bridge.Group(g).RetainedFrom())
 		require.Equal(t, first, g.First())
 		s.Crash(0)
 		s.Restart(0)
@@ -136,7 +137,7 @@ func TestUndoReachesBackADay(t *testing.T) {
 func TestAHoldDelaysATrimByAge(t *testing.T) {
 	withAgingStore(t, node.GroupOptions{}, func(t *testing.T, s *agingStore) {
 		held, g := s.overwrite(nil), s.db().Group()
-		hold := g.HoldLog(held)
+		hold := bridge.Group(g).HoldLog(held)
 		written := s.overwrite(nil)
 		s.passHours(72)
 		require.Equal(t, held+1, g.First())
@@ -154,9 +155,9 @@ func TestLargerStreamsAreMovedLessOften(t *testing.T) {
 		}
 		written, g := s.overwrite(nil), s.db().Group()
 		s.passHours(72)
-		require.Less(t, g.RetainedFrom(), written)
+		require.Less(t, bridge.Group(g).RetainedFrom(), written)
 		s.passHours(12)
-		require.Greater(t, g.RetainedFrom(), written)
+		require.Greater(t, bridge.Group(g).RetainedFrom(), written)
 	})
 }
 

@@ -11,10 +11,11 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/node/bridge"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
-	"github.com/ledgerkv/ledgerkv/node"
+	"github.com/ledgerkv/ledgerkv/raft"
 )
 
 const (
@@ -155,7 +156,7 @@ func TestAWaitingStoreReturnsToNodesThatHaveGainedRoom(t *testing.T) {
 		c.wipeAll()
 		c.startAndAwait(0, 1, 2, 3, 4, 5)
 		time.Sleep(30 * time.Second)
-		waiting := c.Host(0).Node().Internal().Loader.State().Named("large")
+		waiting := bridge.Node(c.Host(0).Node()).Loader.State().Named("large")
 		require.True(t, waiting.Waits())
 		for i := range 6 {
 			if _, planned := waiting.Members.Member(c.ID(i)); !planned {
@@ -215,7 +216,7 @@ func TestAStoreDoesNotStartOnAFullNodeThatIsDown(t *testing.T) {
 		time.Sleep(70 * time.Second)
 		c.Crash(2)
 		time.Sleep(20 * time.Second)
-		require.True(t, c.Host(0).Node().Internal().Loader.State().Named("large").Waits())
+		require.True(t, bridge.Node(c.Host(0).Node()).Loader.State().Named("large").Waits())
 		c.capacity = 64 << 20
 		c.Restart(2)
 		require.Len(t, c.keys(c.Host(0).DB("large"), kv.Linearizable), 128)
@@ -231,7 +232,7 @@ func TestAFounderCanBeRemovedBeforeItHasRecordedItsStores(t *testing.T) {
 		c.awaitBackup()
 		c.crashAsTheCatalogBegins(3, 0)
 		require.ErrorContains(t, c.Host(1).Ready(), "start n1, or remove it")
-		require.NoError(t, c.Host(1).ChangeMembers(c.ctx, []node.MemberChange{{Kind: node.RemoveMember, ID: "n1"}}))
+		require.NoError(t, c.Host(1).ChangeMembers(c.ctx, []raft.MemberChange{{Kind: raft.RemoveMember, ID: "n1"}}))
 		c.startAndAwait(3)
 		require.Len(t, c.keys(c.Host(1).DB("acme"), kv.Linearizable), 1)
 	})

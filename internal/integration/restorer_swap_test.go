@@ -16,10 +16,11 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
+	"github.com/ledgerkv/ledgerkv/internal/node/bridge"
+	"github.com/ledgerkv/ledgerkv/internal/node/controller"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
-	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/vfs"
 )
 
@@ -48,7 +49,7 @@ func (c *cluster) isStaged(i int) bool {
 
 func (c *cluster) awaitNothingHidden(nodes ...int) {
 	isLeft := func(i int) bool {
-		groups := c.Host(i).Node().Internal().Loader.State().Groups
+		groups := bridge.Node(c.Host(i).Node()).Loader.State().Groups
 		isHidden := func(g catalog.Group) bool { return g.Hidden() }
 		return len(groups) == 0 || slices.ContainsFunc(groups, isHidden) || c.isStaged(i)
 	}
@@ -182,7 +183,7 @@ func TestThePresentStoreServesWhileItsReplacementLoads(t *testing.T) {
 		require.NoError(t, err)
 		i := slices.IndexFunc(backups.Series[0].Groups, func(g archive.GroupRanges) bool { return g.Name == "acme" })
 		present := backups.Series[0].Groups[i]
-		hidden := c.Host(0).Node().Internal().Loader.State().Replacement(present.ID)
+		hidden := bridge.Node(c.Host(0).Node()).Loader.State().Replacement(present.ID)
 		require.Less(t, present.LatestThrough, hidden.ID, "no backup may rule it out as a successor")
 
 		c.stallLoads(false)
@@ -274,7 +275,7 @@ func TestARecoveryKeepsAStoreWhoseReplacementWasLoading(t *testing.T) {
 		c.Stop(1)
 		c.Crash(0)
 		require.Error(t, <-result)
-		report, err := node.Recover(c.ctx, node.RecoverOptions{Dir: "data", FS: files, DryRun: true})
+		report, err := controller.Recover(c.ctx, controller.RecoverOptions{Dir: "data", FS: files, DryRun: true})
 		require.NoError(t, err)
 		var ids []uint64
 		for _, g := range report.Groups {

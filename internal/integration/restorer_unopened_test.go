@@ -14,6 +14,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
+	"github.com/ledgerkv/ledgerkv/internal/node/bridge"
 	"github.com/ledgerkv/ledgerkv/kv"
 )
 
@@ -117,7 +118,7 @@ func TestAWayBackThatDoesNotOpenEitherCanBeRepeated(t *testing.T) {
 		require.ErrorContains(t, err, wayBackTo(original).From)
 
 		// The nodes' next attempt would open the group that is there now.
-		fault.victim.Store(uint64(c.Host(0).Node().Internal().Loader.State().Named("acme").ID))
+		fault.victim.Store(uint64(bridge.Node(c.Host(0).Node()).Loader.State().Named("acme").ID))
 		fault.all.Store(false)
 		_, keys := c.replaceAndList(1, wayBackTo(original))
 		require.Equal(t, []string{"0", "mistake"}, keys)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/harness/behind"
+	"github.com/ledgerkv/ledgerkv/internal/node/bridge"
 	"github.com/ledgerkv/ledgerkv/internal/serve/monitor"
 	"github.com/ledgerkv/ledgerkv/internal/serve/service"
 	"github.com/ledgerkv/ledgerkv/internal/store/errcode"
@@ -41,7 +42,7 @@ func withStuckFollower(t *testing.T, test func(t *testing.T, stuck, leader *kv.S
 
 func TestAStalledReplicaDoesNotHonorARevokedRight(t *testing.T) {
 	withStuckFollower(t, func(t *testing.T, stuck, leader *kv.Store, hang func()) {
-		ctx, g := t.Context(), service.Group{Name: "kv", Replica: stuck.Group(), Store: stuck}
+		ctx, g := t.Context(), service.Group{Name: "kv", Replica: bridge.Group(stuck.Group()), Store: stuck}
 		m := monitor.New(monitor.Options{Groups: []monitor.Group{{Name: g.Name, Group: g.Replica}}})
 		defer m.Close()
 		s := service.New(service.Options{Lookup: func(string) service.Group { return g }, Users: g.Name,
@@ -85,7 +86,7 @@ func TestWritesThroughAStuckFollowerEnd(t *testing.T) {
 
 func TestAWriteWhoseRightsKeepChangingEnds(t *testing.T) {
 	withStuckFollower(t, func(t *testing.T, _, leader *kv.Store, _ func()) {
-		g := service.Group{Name: "kv", Replica: leader.Group(), Store: leader}
+		g := service.Group{Name: "kv", Replica: bridge.Group(leader.Group()), Store: leader}
 		m := monitor.New(monitor.Options{Groups: []monitor.Group{{Name: g.Name, Group: g.Replica}}})
 		defer m.Close()
 		s := service.New(service.Options{Lookup: func(string) service.Group { return g }, Users: g.Name,

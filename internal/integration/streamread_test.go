@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/limits/budget"
+	"github.com/ledgerkv/ledgerkv/internal/node/bridge"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/internal/store/streamindex"
 	"github.com/ledgerkv/ledgerkv/internal/store/streamread"
@@ -63,7 +64,7 @@ func (n streamNode) fill(from, to uint64, streams ...string) {
 func (n streamNode) ledger() *ledger.Ledger { return n.cluster.Host(0).Group("kv").Ledger() }
 
 func (n streamNode) page(log streamindex.Log, opts kv.StreamReadOptions) (kv.StreamPage, error) {
-	return streamread.Page(kvmachine.Group{Group: n.cluster.Host(0).Group("kv")}, log, new(budget.Shared), "a", opts)
+	return streamread.Page(kvmachine.Group{Group: bridge.Group(n.cluster.Host(0).Group("kv"))}, log, new(budget.Shared), "a", opts)
 }
 
 func TestInterleavedStreamsAreReadAfterARestart(t *testing.T) {

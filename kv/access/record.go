@@ -8,6 +8,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvcode"
 	"github.com/ledgerkv/ledgerkv/internal/api/limits/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/base/byteread"
 )
@@ -16,22 +17,12 @@ import (
 // are persisted.
 type Kind uint8
 
-// The kinds of records.
-const (
-	kindUser  Kind = 1
-	kindRole  Kind = 2
-	kindToken Kind = 3
-	kindQuota Kind = 4
-	// kindUserQuota is the record of a UserQuota.
-	kindUserQuota Kind = 5
-	// kindAuthDisabled is the record that DisableAuth sets.
-	kindAuthDisabled Kind = 6
-)
-
 // String returns the kind's name.
 func (k Kind) String() string {
-	names := [...]string{kindUser: "user", kindRole: "role", kindToken: "token", kindQuota: "quota",
-		kindUserQuota: "user quota", kindAuthDisabled: "disabled authentication"}
+	names := [...]string{
+		kvcode.AccessUser: "user", kvcode.AccessRole: "role", kvcode.AccessToken: "token", kvcode.AccessQuota: "quota",
+		kvcode.AccessUserQuota: "user quota", kvcode.AccessAuthDisabled: "disabled authentication",
+	}
 	if k == 0 || int(k) >= len(names) {
 		return fmt.Sprintf("record of kind %d", uint8(k))
 	}
@@ -54,19 +45,19 @@ type Change struct {
 // example, a key range must not be empty, and a rule that grants Members or Admin must not have a
 // key range. Validate checks only roles. [State.Apply] checks the other kinds of changes.
 func (c Change) Validate() error {
-	if c.Kind != kindRole || c.Record == nil {
+	if c.Kind != kvcode.AccessRole || c.Record == nil {
 		return nil
 	}
 	role, err := c.role()
 	if err != nil {
-		return refuse(kindRole, "%v", err)
+		return refuse(kvcode.AccessRole, "%v", err)
 	}
 	for _, rule := range role.Rules {
 		if len(rule.To) > 0 && bytes.Compare(rule.From, rule.To) >= 0 {
-			return refuse(kindRole, "expected keys from %q to a greater one, found %q", rule.From, rule.To)
+			return refuse(kvcode.AccessRole, "expected keys from %q to a greater one, found %q", rule.From, rule.To)
 		}
 		if _, err := ParseRule(rule.String()); err != nil { // as the restore of a backup will
-			return refuse(kindRole, "%v", err)
+			return refuse(kvcode.AccessRole, "%v", err)
 		}
 	}
 	return nil
@@ -74,17 +65,17 @@ func (c Change) Validate() error {
 
 // Format returns the lowest entry format that supports the change: 4, 5 or 7.
 func (c Change) Format() uint32 {
-	if c.Kind == kindAuthDisabled {
+	if c.Kind == kvcode.AccessAuthDisabled {
 		return 7
 	}
-	if c.Kind == kindUserQuota || c.salted() {
+	if c.Kind == kvcode.AccessUserQuota || c.salted() {
 		return 5
 	}
 	return 4
 }
 
 func (c Change) salted() bool {
-	return c.Kind == kindToken && len(c.Record) > 0 && c.Record[0] == saltedVersion
+	return c.Kind == kvcode.AccessToken && len(c.Record) > 0 && c.Record[0] == saltedVersion
 }
 
 // String describes the change for log messages. If the record is damaged, String shows the part
@@ -94,27 +85,27 @@ func (c Change) salted() bool {
 func (c Change) String() string {
 	name, content := c.Name, ""
 	switch c.Kind {
-	case kindAuthDisabled:
+	case kvcode.AccessAuthDisabled:
 		if c.Record == nil {
 			return "enable authentication"
 		}
 		return "disable authentication"
-	case kindUser:
+	case kvcode.AccessUser:
 		u, _ := c.user()
 		content = fmt.Sprintf("roles %v", u.Roles)
-	case kindRole:
+	case kvcode.AccessRole:
 		r, _ := c.role()
 		content = fmt.Sprintf("rules %q", r.Rules)
-	case kindToken:
+	case kvcode.AccessToken:
 		if c.Name == forceName {
 			return forceName
 		}
 		t, _ := c.token()
 		name, content = t.ID(), "user "+t.User
-	case kindUserQuota:
+	case kvcode.AccessUserQuota:
 		q, _ := c.userQuota()
 		content = fmt.Sprintf("leases %d, watches %d, write rate %d", q.MaxLeases, q.MaxWatches, q.WriteRate)
-	case kindQuota:
+	case kvcode.AccessQuota:
 		q, _ := c.quota()
 		content = fmt.Sprintf("bytes %d, keys %d, rate %d", q.MaxBytes, q.MaxKeys, q.Rate)
 	}
@@ -136,7 +127,7 @@ func SetUser(u User) Change {
 	for _, role := range u.Roles {
 		b = appendText(b, role)
 	}
-	return Change{kindUser, u.Name, b}
+	return Change{kvcode.AccessUser, u.Name, b}
 }
 
 // SetRole returns a change that creates or replaces a role.
@@ -146,7 +137,7 @@ func SetRole(r Role) Change {
 		b = binary.LittleEndian.AppendUint16(b, uint16(rule.Rights))
 		b = appendText(appendText(appendText(b, rule.Group), string(rule.From)), string(rule.To))
 	}
-	return Change{kindRole, r.Name, b}
+	return Change{kvcode.AccessRole, r.Name, b}
 }
 
 // SetToken returns a change that creates or replaces the record of a token or a password.
@@ -157,56 +148,60 @@ func SetToken(t Token) Change {
 		b[0] = saltedVersion
 		b = append(b, t.Salt[:]...)
 	}
-	return Change{kindToken, string(t.Hash[:]), b}
+	return Change{kvcode.AccessToken, string(t.Hash[:]), b}
 }
 
 // SetQuota returns a change that creates or replaces the quota of a key prefix.
 func SetQuota(q Quota) Change {
 	b := binary.LittleEndian.AppendUint32([]byte{recordVersion, 0}, q.Rate)
 	b = binary.LittleEndian.AppendUint64(b, q.MaxBytes)
-	return Change{kindQuota, string(q.Prefix), binary.LittleEndian.AppendUint64(b, q.MaxKeys)}
+	return Change{kvcode.AccessQuota, string(q.Prefix), binary.LittleEndian.AppendUint64(b, q.MaxKeys)}
 }
 
 // SetUserQuota returns a change that creates or replaces a user's quota.
 func SetUserQuota(q UserQuota) Change {
 	b := binary.LittleEndian.AppendUint32([]byte{recordVersion, 0}, q.MaxLeases)
 	b = binary.LittleEndian.AppendUint32(b, q.MaxWatches)
-	return Change{kindUserQuota, q.User, binary.LittleEndian.AppendUint64(b, q.WriteRate)}
+	return Change{kvcode.AccessUserQuota, q.User, binary.LittleEndian.AppendUint64(b, q.WriteRate)}
 }
 
 // DisableAuth returns a change that disables authentication even if there are users. EnableAuth
 // undoes the change. A store without users does not keep this setting, so apply DisableAuth
 // together with the first SetUser, or later.
-func DisableAuth() Change { return Change{Kind: kindAuthDisabled, Record: []byte{recordVersion, 0}} }
+func DisableAuth() Change {
+	return Change{Kind: kvcode.AccessAuthDisabled, Record: []byte{recordVersion, 0}}
+}
 
 // EnableAuth returns a change that undoes DisableAuth. The change is refused if there are users but
 // none of them has AdminRole.
-func EnableAuth() Change { return Change{Kind: kindAuthDisabled} }
+func EnableAuth() Change { return Change{Kind: kvcode.AccessAuthDisabled} }
 
 // Force returns a change that lets the other changes of the same call enable authentication although a member of the
 // cluster can't be reached. That member may serve anyone until it has caught up. Force itself changes nothing.
 func Force() Change {
 	// No token has this name, so every release accepts the change, and applies it alike.
-	return Change{Kind: kindToken, Name: forceName}
+	return Change{Kind: kvcode.AccessToken, Name: forceName}
 }
 
 const forceName = "force"
 
 // RemoveUser returns a change that removes a user, and also the user's tokens, password and quota. While
 // authentication is enabled, removing the last user is refused unless the same call has [DisableAuth].
-func RemoveUser(name string) Change { return Change{Kind: kindUser, Name: name} }
+func RemoveUser(name string) Change { return Change{Kind: kvcode.AccessUser, Name: name} }
 
 // RemoveRole returns a change that removes a role.
-func RemoveRole(name string) Change { return Change{Kind: kindRole, Name: name} }
+func RemoveRole(name string) Change { return Change{Kind: kvcode.AccessRole, Name: name} }
 
 // RemoveToken returns a change that removes a token.
-func RemoveToken(hash TokenHash) Change { return Change{Kind: kindToken, Name: string(hash[:])} }
+func RemoveToken(hash TokenHash) Change {
+	return Change{Kind: kvcode.AccessToken, Name: string(hash[:])}
+}
 
 // RemoveQuota returns a change that removes the quota of a key prefix.
-func RemoveQuota(prefix []byte) Change { return Change{Kind: kindQuota, Name: string(prefix)} }
+func RemoveQuota(prefix []byte) Change { return Change{Kind: kvcode.AccessQuota, Name: string(prefix)} }
 
 // RemoveUserQuota returns a change that removes a user's quota.
-func RemoveUserQuota(user string) Change { return Change{Kind: kindUserQuota, Name: user} }
+func RemoveUserQuota(user string) Change { return Change{Kind: kvcode.AccessUserQuota, Name: user} }
 
 // Records returns the records of s as a list of changes. Applying these changes to an empty State
 // recreates the records.

@@ -12,6 +12,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvcode"
 	"github.com/ledgerkv/ledgerkv/internal/api/limits/kvlimit"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -212,7 +213,7 @@ func (s *State) Apply(changes []Change) (next *State, all []Change, err error) {
 			return nil, nil, refuse(c.Kind, "change %d: %v", i+1, err)
 		}
 		all = append(all, c)
-		if c.Kind == kindUser && c.Record == nil { // also if the same changes make a new user of this name
+		if c.Kind == kvcode.AccessUser && c.Record == nil { // also if the same changes make a new user of this name
 			all = next.dropRecordsOf(c.Name, all)
 		}
 	}
@@ -239,16 +240,16 @@ func refuse(kind Kind, problem string, args ...any) error {
 // set applies one change. After an error s must be discarded.
 func (s *State) set(c Change) (err error) {
 	switch c.Kind {
-	case kindUser:
+	case kvcode.AccessUser:
 		return setRecord(s.users, c.Name, c, func() (*Subject, error) {
 			u, err := c.user()
 			return &Subject{User: u}, err
 		})
-	case kindRole:
+	case kvcode.AccessRole:
 		return setRecord(s.roles, c.Name, c, c.role)
-	case kindUserQuota:
+	case kvcode.AccessUserQuota:
 		return setRecord(s.limits, c.Name, c, c.userQuota)
-	case kindAuthDisabled:
+	case kvcode.AccessAuthDisabled:
 		if c.Name != "" {
 			return fmt.Errorf("expected no name, found %.20q", c.Name)
 		}
@@ -256,7 +257,7 @@ func (s *State) set(c Change) (err error) {
 			return c.read().check(nil)
 		}
 		return nil
-	case kindToken:
+	case kvcode.AccessToken:
 		if len(c.Name) == len(TokenHash{}) {
 			return setRecord(s.tokens, TokenHash([]byte(c.Name)), c, c.token)
 		}
@@ -264,7 +265,7 @@ func (s *State) set(c Change) (err error) {
 			_, err = c.token() // reports the length
 		}
 		return err
-	case kindQuota:
+	case kvcode.AccessQuota:
 		at, found := slices.BinarySearchFunc(s.quotas, []byte(c.Name), func(q Quota, prefix []byte) int {
 			return bytes.Compare(q.Prefix, prefix)
 		})
@@ -318,13 +319,13 @@ func (s *State) complete() error {
 	tokens := map[string][]Token{}
 	for _, t := range s.Tokens() {
 		if s.users[t.User] == nil {
-			return refuse(kindToken, "there is no user %q", t.User)
+			return refuse(kvcode.AccessToken, "there is no user %q", t.User)
 		}
 		tokens[t.User] = append(tokens[t.User], t)
 	}
 	for _, q := range s.UserQuotas() {
 		if s.users[q.User] == nil {
-			return refuse(kindUserQuota, "there is no user %q", q.User)
+			return refuse(kvcode.AccessUserQuota, "there is no user %q", q.User)
 		}
 	}
 	admin := false
@@ -333,7 +334,7 @@ func (s *State) complete() error {
 		for _, role := range u.Roles {
 			r, ok := s.sharedRole(role)
 			if !ok {
-				return refuse(kindUser, "%q has the role %q, which does not exist", u.Name, role)
+				return refuse(kvcode.AccessUser, "%q has the role %q, which does not exist", u.Name, role)
 			}
 			u.rules = append(u.rules, r.Rules...)
 			admin = admin || role == AdminRole
@@ -341,7 +342,7 @@ func (s *State) complete() error {
 		s.users[name] = u
 	}
 	if s.AuthEnabled() && !admin {
-		return refuse(kindUser,
+		return refuse(kvcode.AccessUser,
 			"expected at least one with the role %s, found none: nobody could change rights any more", AdminRole)
 	}
 	return nil

@@ -5,6 +5,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/ledgerkv/ledgerkv/internal/node/bridge"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv"
 )
@@ -92,7 +93,7 @@ func (x *countIndex) catchUp(revision kv.Revision) bool {
 	if revision <= x.newest {
 		return true
 	}
-	history := kvmachine.NewWatcher(x.store.Group(), kv.WatchOptions{Revision: x.newest + 1}, func() {})
+	history := kvmachine.NewWatcher(bridge.Group(x.store.Group()), kv.WatchOptions{Revision: x.newest + 1}, func() {})
 	defer history.Close()
 	for x.newest < revision {
 		batch, ok, err := history.Next()

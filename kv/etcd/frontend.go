@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/clock"
+	"github.com/ledgerkv/ledgerkv/internal/node/bridge"
 	"github.com/ledgerkv/ledgerkv/internal/store/clusterinfo"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv"
@@ -164,10 +165,10 @@ func awaitReplay(ctx context.Context, group *node.Group) {
 }
 
 func recordedMembers(store *kv.Store) (members []Member) {
-	c, recorded := store.Members().Configuration, kvmachine.RecordedSettings(kvmachine.Of(store.Group()))
+	c, recorded := store.Members().Configuration, kvmachine.RecordedSettings(kvmachine.Of(bridge.Group(store.Group())))
 	for _, m := range c.Members {
 		name := string(clusterinfo.Label(c, m.ID))
-		peer := clusterinfo.PeerAddress(store.Host().Node(), m.ID, m.Address)
+		peer := clusterinfo.PeerAddress(bridge.Node(store.Host().Node()), m.ID, m.Address)
 		members = append(members,
 			Member{Name: name, Address: recorded[string(m.ID)].Etcd, Peer: cmp.Or(peer, name), Learner: !m.Voter})
 	}

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc/health/grpc_health_v1"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/clock"
+	"github.com/ledgerkv/ledgerkv/internal/node/bridge"
 	"github.com/ledgerkv/ledgerkv/internal/serve/monitor"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 )
@@ -24,7 +25,7 @@ func (s *Server) serializableProblem() string {
 	if problem := s.problem(monitor.Unhealthy); problem != "" {
 		return problem
 	}
-	if kvmachine.Readable(s.group) != nil || s.svc.ReadsNeedLeader(s.group.Name()) {
+	if kvmachine.Readable(bridge.Group(s.group)) != nil || s.svc.ReadsNeedLeader(s.group.Name()) {
 		return cmp.Or(s.problem(monitor.Unready), "REPLICA BEHIND")
 	}
 	return ""

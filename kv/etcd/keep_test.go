@@ -10,6 +10,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
+	"github.com/ledgerkv/ledgerkv/internal/node/bridge"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv/access"
 )
@@ -72,7 +73,7 @@ func TestIgnoreValueAndLease(t *testing.T) {
 	require.NoError(t, err)
 	_, err = c.Put(ctx, &pb.PutRequest{Key: key, IgnoreValue: true})
 	require.NoError(t, err)
-	require.EqualValues(t, len("a/keyvalue"), kvmachine.Of(p.store.Group()).QuotaUse()[0].Bytes)
+	require.EqualValues(t, len("a/keyvalue"), kvmachine.Of(bridge.Group(p.store.Group())).QuotaUse()[0].Bytes)
 	_, err = c.Put(ctx, &pb.PutRequest{Key: key, Value: []byte("a longer value"), IgnoreLease: true})
 	require.ErrorIs(t, err, rpctypes.ErrGRPCNoSpace)
 }

@@ -13,6 +13,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/limits/kvlimit"
+	"github.com/ledgerkv/ledgerkv/internal/node/bridge"
 	"github.com/ledgerkv/ledgerkv/internal/serve/service"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv"
@@ -136,7 +137,7 @@ func (s *Server) checkEmpty(ctx context.Context, level kv.ReadLevel) error {
 	if _, err := s.store.View(ctx, kv.GetOptions{Level: level}); err != nil {
 		return err
 	}
-	if compacted, _ := kvmachine.Revisions(s.group); compacted > 0 {
+	if compacted, _ := kvmachine.Revisions(bridge.Group(s.group)); compacted > 0 {
 		return kv.ErrCompacted
 	}
 	return nil
@@ -299,7 +300,7 @@ func (s *Server) compact(ctx context.Context, revision int64) error {
 	if _, err := s.store.View(ctx, kv.GetOptions{}); err != nil {
 		return err
 	}
-	compacted, newest := kvmachine.Revisions(s.group)
+	compacted, newest := kvmachine.Revisions(bridge.Group(s.group))
 	switch {
 	case revision > outRevision(newest):
 		return kv.ErrFutureRevision

@@ -11,6 +11,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
+	"github.com/ledgerkv/ledgerkv/internal/node/bridge"
 	"github.com/ledgerkv/ledgerkv/internal/serve/service"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv"
@@ -95,7 +96,7 @@ func (l *leases) keepAlive(ctx context.Context, stream pb.Lease_LeaseKeepAliveSe
 			return err
 		}
 		for _, id := range ids {
-			lease, err := kvmachine.CurrentLease(ctx, kvmachine.Group{Group: l.group}, id)
+			lease, err := kvmachine.CurrentLease(ctx, kvmachine.Group{Group: bridge.Group(l.group)}, id)
 			if err != nil && !errors.Is(err, kv.ErrLeaseNotFound) { // A TTL of 0 tells the client that it has ended.
 				return err
 			}

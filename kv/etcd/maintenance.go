@@ -9,6 +9,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"go.etcd.io/etcd/api/v3/version"
 
+	"github.com/ledgerkv/ledgerkv/internal/node/bridge"
 	"github.com/ledgerkv/ledgerkv/internal/serve/service"
 	"github.com/ledgerkv/ledgerkv/internal/store/clusterinfo"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
@@ -36,14 +37,14 @@ func (m *maintenance) Status(ctx context.Context, _ *pb.StatusRequest) (*pb.Stat
 	if err != nil {
 		return nil, err
 	}
-	size, inUse := m.sizes.report(kvmachine.Of(m.group), m.storedBytes(st))
+	size, inUse := m.sizes.report(kvmachine.Of(bridge.Group(m.group)), m.storedBytes(st))
 	response := &pb.StatusResponse{Header: m.header(), Version: version.Version, StorageVersion: "3.6.0",
 		DbSize: size, DbSizeInUse: inUse,
 		RaftIndex: uint64(st.Last), RaftTerm: uint64(st.Role.Term), RaftAppliedIndex: uint64(st.Applied)}
 	if st.Role.Leader != "" {
 		response.Leader = idOf(string(st.Role.Leader.Name()))
 	}
-	if self, ok := m.group.Self(); ok {
+	if self, ok := bridge.Group(m.group).Self(); ok {
 		response.IsLearner = !self.Voter
 	}
 	response.Errors = statusErrors(st, idOf(m.opts.Node))
@@ -88,7 +89,7 @@ func (m *maintenance) Defragment(ctx context.Context, _ *pb.DefragmentRequest) (
 	if _, err := m.status(ctx); err != nil {
 		return nil, err
 	}
-	m.sizes.defragment(m.ctx, kvmachine.Of(m.group))
+	m.sizes.defragment(m.ctx, kvmachine.Of(bridge.Group(m.group)))
 	return &pb.DefragmentResponse{Header: m.header()}, nil
 }
 
@@ -114,7 +115,7 @@ func (m *maintenance) HashKV(ctx context.Context, r *pb.HashKVRequest) (*pb.Hash
 		if err != nil {
 			return nil, err
 		}
-		compacted, _ := kvmachine.Revisions(m.group)
+		compacted, _ := kvmachine.Revisions(bridge.Group(m.group))
 		return &pb.HashKVResponse{Header: m.header(), Hash: binary.LittleEndian.Uint32(hash),
 			CompactRevision: outRevision(compacted), HashRevision: outRevision(view.Revision())}, nil
 	})

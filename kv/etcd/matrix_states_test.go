@@ -21,7 +21,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/access"
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
 	"github.com/ledgerkv/ledgerkv/kv/server"
-	"github.com/ledgerkv/ledgerkv/node"
+	"github.com/ledgerkv/ledgerkv/raft"
 )
 
 // This file runs the matrix on nodes that can't establish a caller's rights.
@@ -94,7 +94,7 @@ func (c plainCluster) requireClosed(i int, etcd *grpc.ClientConn, ports ...strin
 // leave removes node i from a group.
 func (c plainCluster) leave(i int, group string) {
 	c.SetLeader(0)
-	change := &rpc.ChangeArgs{Changes: []rpc.MemberChange{{Kind: uint8(node.RemoveMember), ID: string(c.ID(i))}}}
+	change := &rpc.ChangeArgs{Changes: []rpc.MemberChange{{Kind: uint8(raft.RemoveMember), ID: string(c.ID(i))}}}
 	require.NoError(c.t, c.connect(0, "", nil).call(group, rpc.VerbChange, change))
 	time.Sleep(time.Second)
 }

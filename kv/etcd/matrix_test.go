@@ -25,7 +25,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/access"
 	"github.com/ledgerkv/ledgerkv/kv/model"
-	"github.com/ledgerkv/ledgerkv/node"
+	"github.com/ledgerkv/ledgerkv/raft"
 )
 
 // request is one way to ask for an operation, at one port.
@@ -189,7 +189,7 @@ func leaseRows(lease, unused uint64, own []byte) []row {
 }
 
 func otherRows(unique uint64) []row {
-	members := &rpc.ChangeArgs{Changes: []rpc.MemberChange{{Kind: uint8(node.RemoveMember), ID: "n1"}}}
+	members := &rpc.ChangeArgs{Changes: []rpc.MemberChange{{Kind: uint8(raft.RemoveMember), ID: "n1"}}}
 	role := access.SetRole(access.Role{Name: "new"})
 	change := &rpc.ChangeAccessArgs{Changes: []rpc.AccessRecord{{Kind: uint8(role.Kind), Name: []byte(role.Name),
 		Record: role.Record}}}

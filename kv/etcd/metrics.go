@@ -10,13 +10,15 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
+	"github.com/ledgerkv/ledgerkv/internal/node/bridge"
 	"github.com/ledgerkv/ledgerkv/internal/serve/monitor"
 	"github.com/ledgerkv/ledgerkv/internal/serve/service"
+	"github.com/ledgerkv/ledgerkv/internal/serve/web"
 )
 
 // serveMetrics adds /metrics, for the callers who may see that page of the admin port.
 func (s *Server) serveMetrics(mux *http.ServeMux) {
-	s.methods.metrics.Store, s.methods.metrics.MemberID = s.group, idOf
+	s.methods.metrics.Store, s.methods.metrics.MemberID = bridge.Group(s.group), idOf
 	page := s.monitor.EtcdHandler(&s.methods.metrics)
 	mux.HandleFunc("GET /metrics", func(w http.ResponseWriter, r *http.Request) {
 		// If this fails, so does the write.
@@ -45,10 +47,8 @@ func (s *Server) checkMetrics(r *http.Request) (status int, refusal error) {
 	if s.svc.HadUsers() {
 		return http.StatusUnauthorized, errors.New("the cluster has users, and this port needs server.Frontend to identify them")
 	}
-	certified := r.TLS != nil && len(r.TLS.VerifiedChains) > 0
-	if !certified && !s.opts.TLS.TakesPlain() {
-		return http.StatusUnauthorized,
-			errors.New("expected a client certificate of the cluster's authority, found none")
+	if _, err := web.CertifiedUser(r); err != nil && !s.opts.TLS.TakesPlain() {
+		return http.StatusUnauthorized, err
 	}
 	return http.StatusOK, nil
 }

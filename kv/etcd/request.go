@@ -12,6 +12,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/api/rights"
 	"github.com/ledgerkv/ledgerkv/internal/base/clock"
+	"github.com/ledgerkv/ledgerkv/internal/node/bridge"
 	"github.com/ledgerkv/ledgerkv/internal/serve/monitor"
 	"github.com/ledgerkv/ledgerkv/internal/serve/service"
 	"github.com/ledgerkv/ledgerkv/kv"
@@ -40,7 +41,7 @@ func (s *Server) checkLeader(ctx context.Context) error {
 		return nil
 	}
 	for began := time.Now(); s.group.Role().Leader == ""; {
-		lag := s.group.KeepingUp()
+		lag := bridge.Group(s.group).KeepingUp()
 		longLost := errors.Is(lag, kv.ErrBehind) && !errors.Is(lag, node.ErrNotAdmitted)
 		if longLost || time.Since(began) >= requiredLeaderWait {
 			return rpctypes.ErrGRPCNoLeader

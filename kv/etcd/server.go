@@ -22,6 +22,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
 	"github.com/ledgerkv/ledgerkv/internal/base/listen"
+	"github.com/ledgerkv/ledgerkv/internal/node/bridge"
 	"github.com/ledgerkv/ledgerkv/internal/serve/monitor"
 	"github.com/ledgerkv/ledgerkv/internal/serve/service"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
@@ -167,7 +168,7 @@ func New(opts Options) (*Server, error) {
 
 // useService sets the service through which all requests pass.
 func (s *Server) useService() {
-	s.served = service.Group{Name: s.group.Name(), Replica: s.group, Store: s.store}
+	s.served = service.Group{Name: s.group.Name(), Replica: bridge.Group(s.group), Store: s.store}
 	if s.opts.Server != nil {
 		s.svc = s.opts.Server.Internal().Service
 		return
@@ -242,7 +243,7 @@ func idOf(name string) uint64 {
 
 // header returns a response header with the newest revision that this node has applied.
 func (s *Server) header() *pb.ResponseHeader {
-	_, newest := kvmachine.Revisions(s.group)
+	_, newest := kvmachine.Revisions(bridge.Group(s.group))
 	return s.headerAt(newest)
 }
 

@@ -15,6 +15,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/backup"
+	"github.com/ledgerkv/ledgerkv/internal/node/bridge"
 	"github.com/ledgerkv/ledgerkv/internal/offline/replay"
 	"github.com/ledgerkv/ledgerkv/internal/serve/service"
 	"github.com/ledgerkv/ledgerkv/internal/store/export"
@@ -76,7 +77,7 @@ func (m *maintenance) Snapshot(_ *pb.SnapshotRequest, stream pb.Maintenance_Snap
 
 // isSurvivor reports whether this replica is a member with data, and knows no leader.
 func (m *maintenance) isSurvivor() bool {
-	return m.group.Role().Leader == "" && !m.group.Removed() && m.group.Ledger().Last().Index > 0
+	return m.group.Role().Leader == "" && !bridge.Group(m.group).Removed() && m.group.Ledger().Last().Index > 0
 }
 
 // replaying allows one replay at a time in the process, since each takes memory and space in $TMPDIR.
@@ -89,7 +90,7 @@ func (m *maintenance) backUpSurvivor(ctx context.Context, out io.Writer) error {
 		return fmt.Errorf("%w: this node is already replaying its log for a snapshot", kv.ErrBusy)
 	}
 	defer replaying.Unlock()
-	source, group := export.OfReplica(m.group)
+	source, group := export.OfReplica(bridge.Group(m.group))
 	defer source.Close()
 	snapshot, err := source.Snapshot(ctx, group.Name)
 	if err != nil {

@@ -4,6 +4,8 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/clock"
+	"github.com/ledgerkv/ledgerkv/internal/node/bridge"
+	"github.com/ledgerkv/ledgerkv/internal/node/instance"
 	"github.com/ledgerkv/ledgerkv/internal/serve/monitor"
 	"github.com/ledgerkv/ledgerkv/internal/serve/service"
 	"github.com/ledgerkv/ledgerkv/kv"
@@ -16,7 +18,7 @@ func (s *Server) startOwnService() {
 	opts := service.Options{Lookup: s.lookup, Users: s.served.Name, LeaderWait: time.Second, Logger: s.opts.Logger}
 	host := s.store.Host()
 	opts.Monitor = host.Collector().(*monitor.Monitor)
-	opts.Node = host.Node
+	opts.Node = func() *instance.Node { return bridge.Node(host.Node()) }
 	if n := host.Options().Node; n.FS == nil {
 		opts.Dir = n.Dir
 	}
@@ -40,7 +42,7 @@ func (s *Server) lookup(name string) service.Group {
 			return service.Group{Name: name, Err: kv.ErrNotReady}
 		}
 		if g.Name == name {
-			return service.Group{Name: name, Replica: g.Group, Store: g.Store}
+			return service.Group{Name: name, Replica: bridge.Group(g.Group), Store: g.Store}
 		}
 	}
 	return service.Absent(name)

@@ -15,6 +15,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/internal/api/limits/budget"
+	"github.com/ledgerkv/ledgerkv/internal/node/bridge"
 	"github.com/ledgerkv/ledgerkv/internal/serve/service"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv"
@@ -195,7 +196,7 @@ func (s *watchStream) create(r *pb.WatchCreateRequest) error {
 	}
 	release, overQuota := s.server.svc.OpenWatch(request.Who)
 	begin := func(context.Context) error {
-		if _, newest := kvmachine.Revisions(s.server.group); r.StartRevision == 0 {
+		if _, newest := kvmachine.Revisions(bridge.Group(s.server.group)); r.StartRevision == 0 {
 			opts.Revision = newest + 1
 		}
 		return cmp.Or(overQuota, kvop.ValidateWatch(opts))
@@ -216,7 +217,7 @@ func (s *watchStream) create(r *pb.WatchCreateRequest) error {
 		release()
 		return refuse(rpctypes.ErrTooManyRequests.Error())
 	}
-	w.changes = kvmachine.NewWatcher(s.server.group, opts, func() { s.wake(w) })
+	w.changes = kvmachine.NewWatcher(bridge.Group(s.server.group), opts, func() { s.wake(w) })
 	s.all[id] = w
 	header := s.server.header()
 	if r.StartRevision == 0 {
@@ -250,7 +251,7 @@ func (s *watchStream) serve(w *watcher, upTo kv.Revision) error {
 		if !more {
 			return nil
 		}
-		compacted, _ := kvmachine.Revisions(s.server.group)
+		compacted, _ := kvmachine.Revisions(bridge.Group(s.server.group))
 		if wanted := w.convert(events, compacted); len(wanted) > 0 {
 			w.lastResponse = time.Now()
 			limit := s.server.opts.Limits.requestBytes()
@@ -313,7 +314,7 @@ func (s *watchStream) answerProgress() error {
 // tick ends the watches that are no longer allowed, and the stream if the replica is behind or has
 // stopped. It sends progress notifications to idle watches with progress_notify.
 func (s *watchStream) tick() error {
-	if err := s.server.group.KeepingUp(); err != nil {
+	if err := bridge.Group(s.server.group).KeepingUp(); err != nil {
 		return err
 	}
 	for _, w := range s.all {

@@ -8,6 +8,8 @@ import (
 	"reflect"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/node/bridge"
+	"github.com/ledgerkv/ledgerkv/internal/node/replica"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/node"
 )
@@ -83,7 +85,7 @@ func (r rejection) Unwrap() error { return ErrRejected }
 // Replica is a node's replica of a group whose machine has the type M. Its methods are safe for
 // concurrent use, and block until they have a result or ctx is done. The errors that they return
 // have the same meanings as the errors of kv.Store.
-type Replica[M Machine] struct{ group *node.Group }
+type Replica[M Machine] struct{ group *replica.Group }
 
 // Attach returns the Replica for group, which must have been opened with a factory from [Factory].
 // To get the group from a kv.Host, call host.Group(name). Attach fails if group is nil or its
@@ -103,7 +105,7 @@ func Attach[M Machine](group *node.Group) (*Replica[M], error) {
 		return nil, fmt.Errorf("fsm: expected a machine of type %v in group %q, found %T",
 			reflect.TypeFor[M](), group.Name(), m.state)
 	}
-	return &Replica[M]{group}, nil
+	return &Replica[M]{bridge.Group(group)}, nil
 }
 
 // Propose commits an entry and returns the result of Machine.Apply. A follower forwards the entry
@@ -121,7 +123,7 @@ func (r *Replica[M]) Propose(ctx context.Context, body []byte) ([]byte, error) {
 		problem := fmt.Sprintf("expected at most %d bytes, found %d", limit, len(body))
 		return nil, &model.InvalidError{Field: "body", Problem: problem, Err: model.ErrTooLarge}
 	}
-	receipt, err := r.group.Append(ctx, node.AppendOptions{Forward: true}, body)
+	receipt, err := r.group.Append(ctx, replica.AppendOptions{Forward: true}, body)
 	if err != nil {
 		return nil, err
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/client"
+	"github.com/ledgerkv/ledgerkv/internal/node/bridge"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/access"
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
@@ -29,7 +30,7 @@ func TestHostDrainNeedsAMajorityWithoutTheNode(t *testing.T) {
 			c.Isolate(2)
 			for i := range 3 {
 				require.ErrorIs(t, c.Host(i).Drain(ctx), kv.ErrNotReady)
-				require.False(t, c.Host(i).Node().DeclinesLeadership())
+				require.False(t, bridge.Node(c.Host(i).Node()).DeclinesLeadership())
 			}
 			require.NoError(t, c.Host(1).Close())
 			require.NoError(t, c.Host(0).Close())
@@ -95,7 +96,7 @@ func TestConcurrentRemoteDrainsLeaveAMajority(t *testing.T) {
 			errs := []error{drain("n2"), <-other}
 			require.ErrorIs(t, errors.Join(errs...), client.ErrNoMajority)
 			for i, err := range errs {
-				require.Equal(t, err == nil, c.Host(i+1).Node().DeclinesLeadership())
+				require.Equal(t, err == nil, bridge.Node(c.Host(i+1).Node()).DeclinesLeadership())
 				c.Host(i + 1).Undrain()
 			}
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/node"
+	"github.com/ledgerkv/ledgerkv/raft"
 )
 
 // The groups that a node has by default.
@@ -183,12 +184,12 @@ func (c *Cluster) Add() int {
 	m := c.newMember()
 	c.Restart(m.index)
 	peer := m.peer()
-	for _, change := range []node.MemberChange{
-		{Kind: node.AddLearner, ID: peer.ID, Address: peer.Address},
-		{Kind: node.PromoteMember, ID: peer.ID},
+	for _, change := range []raft.MemberChange{
+		{Kind: raft.AddLearner, ID: peer.ID, Address: peer.Address},
+		{Kind: raft.PromoteMember, ID: peer.ID},
 	} {
 		await(c.t, fmt.Sprint("adding ", peer.ID), func(ctx context.Context) error {
-			return c.Host(c.Leader()).ChangeMembers(ctx, []node.MemberChange{change})
+			return c.Host(c.Leader()).ChangeMembers(ctx, []raft.MemberChange{change})
 		})
 	}
 	return m.index

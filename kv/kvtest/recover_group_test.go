@@ -12,9 +12,10 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
+	"github.com/ledgerkv/ledgerkv/internal/node/bridge"
+	"github.com/ledgerkv/ledgerkv/internal/node/controller"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
-	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/vfs"
 )
 
@@ -33,7 +34,7 @@ func loseMajority(t *testing.T, c *kvtest.Cluster, log bool, write func()) {
 
 // takeSnapshot gives a store's replica a snapshot, which a recovery then copies.
 func takeSnapshot(t *testing.T, s *kv.Store) {
-	export, err := s.Group().Internal().Export(bounded(t))
+	export, err := bridge.Group(s.Group()).Export(bounded(t))
 	require.NoError(t, err)
 	defer export.Close()
 	snapshot, err := export.NewSnapshot(bounded(t))
@@ -189,7 +190,7 @@ func TestAClusterIsRecoveredFromASpare(t *testing.T) {
 		recovers := false
 		c := kvtest.NewWith(t, 4, kvtest.Options{Voters: 3, Configure: func(i int, o *kv.HostOptions) {
 			if i == spare && recovers {
-				require.NoError(t, errorOf(node.Recover(t.Context(), node.RecoverOptions{Dir: o.Node.Dir, FS: o.Node.FS})))
+				require.NoError(t, errorOf(controller.Recover(t.Context(), controller.RecoverOptions{Dir: o.Node.Dir, FS: o.Node.FS})))
 			}
 		}})
 		create(t, c, kv.NewGroup{Name: "acme", Nodes: []string{"n2", "n3", "n4"}})

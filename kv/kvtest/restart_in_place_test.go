@@ -11,7 +11,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
-	"github.com/ledgerkv/ledgerkv/node"
+	"github.com/ledgerkv/ledgerkv/raft"
 )
 
 // inPlaceCluster starts five nodes that restart in place, with ten placed stores.
@@ -42,8 +42,8 @@ func TestARollingRestartInPlaceCopiesNothing(t *testing.T) {
 	for _, voters := range []int{3, 5} {
 		synctest.Test(t, func(t *testing.T) {
 			c, stores := inPlaceCluster(t, voters)
-			memberships := func() map[string]node.EntryID {
-				ids := map[string]node.EntryID{}
+			memberships := func() map[string]raft.EntryID {
+				ids := map[string]raft.EntryID{}
 				for _, name := range stores {
 					ids[name] = c.Host(c.LeaderOf(name)).Store(name).Group().Members().ID
 				}

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/node/bridge"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
 )
@@ -79,10 +80,10 @@ func TestANodeGetsItsLeadersBackAfterADrainOrABriefPartition(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, stores := clusterWithSixStores(t)
 		time.Sleep(20 * time.Second)
-		c.Host(0).Node().DeclineLeadership(true)
+		bridge.Node(c.Host(0).Node()).DeclineLeadership(true)
 		time.Sleep(20 * time.Second)
 		require.Equal(t, []int{0, 3, 3}, countLeaders(c, stores))
-		c.Host(0).Node().DeclineLeadership(false)
+		bridge.Node(c.Host(0).Node()).DeclineLeadership(false)
 		time.Sleep(20 * time.Second)
 		require.Equal(t, []int{2, 2, 2}, countLeaders(c, stores))
 		c.Isolate(0)
@@ -102,7 +103,7 @@ func TestAnOperatorsTransferOutlastsADrainOfThePreviousLeader(t *testing.T) {
 		}
 		time.Sleep(3 * time.Second)
 		for _, declines := range []bool{true, false} {
-			c.Host(0).Node().DeclineLeadership(declines)
+			bridge.Node(c.Host(0).Node()).DeclineLeadership(declines)
 			time.Sleep(2 * time.Minute)
 			require.Equal(t, []int{0, 6, 0}, countLeaders(c, stores))
 		}
@@ -113,9 +114,9 @@ func TestANodeThatKeepsBecomingUnfitStopsGettingLeaders(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, stores := clusterWithSixStores(t)
 		for range 6 {
-			c.Host(0).Node().DeclineLeadership(true)
+			bridge.Node(c.Host(0).Node()).DeclineLeadership(true)
 			time.Sleep(15 * time.Second)
-			c.Host(0).Node().DeclineLeadership(false)
+			bridge.Node(c.Host(0).Node()).DeclineLeadership(false)
 			time.Sleep(15 * time.Second)
 		}
 		require.Zero(t, countLeaders(c, stores)[0])
@@ -129,11 +130,11 @@ func TestANodeGetsItsLeadersBackAfterAStallThatTheCatalogMisses(t *testing.T) {
 		c, stores := clusterWithSixStores(t)
 		time.Sleep(20 * time.Second)
 		for i := range c.Size() {
-			c.Host(i).Node().DeclineLeadership(true)
+			bridge.Node(c.Host(i).Node()).DeclineLeadership(true)
 			for countLeaders(c, stores)[i] > 0 {
 				time.Sleep(time.Millisecond)
 			}
-			c.Host(i).Node().DeclineLeadership(false)
+			bridge.Node(c.Host(i).Node()).DeclineLeadership(false)
 			time.Sleep(time.Minute)
 			require.Equal(t, []int{2, 2, 2}, countLeaders(c, stores))
 		}
@@ -143,7 +144,7 @@ func TestANodeGetsItsLeadersBackAfterAStallThatTheCatalogMisses(t *testing.T) {
 func TestAnOperatorsTransferToThePlannedLeaderOutlastsThatPlan(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, stores := clusterWithSixStores(t)
-		c.Host(0).Node().DeclineLeadership(true)
+		bridge.Node(c.Host(0).Node()).DeclineLeadership(true)
 		time.Sleep(30 * time.Second)
 		for _, name := range stores {
 			planned := c.LeaderOf(name)
@@ -152,7 +153,7 @@ func TestAnOperatorsTransferToThePlannedLeaderOutlastsThatPlan(t *testing.T) {
 			time.Sleep(time.Second)
 			require.NoError(t, c.Host(other).Store(name).Transfer(t.Context(), c.ID(planned)))
 		}
-		c.Host(0).Node().DeclineLeadership(false)
+		bridge.Node(c.Host(0).Node()).DeclineLeadership(false)
 		time.Sleep(2 * time.Minute)
 		require.Equal(t, []int{0, 3, 3}, countLeaders(c, stores))
 	})
@@ -177,16 +178,16 @@ func TestAnOperatorsFailedTransferMakesNoLaterOneStand(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, stores := clusterWithSixStores(t)
 		time.Sleep(20 * time.Second)
-		c.Host(1).Node().DeclineLeadership(true)
+		bridge.Node(c.Host(1).Node()).DeclineLeadership(true)
 		time.Sleep(time.Second)
 		for _, name := range stores {
 			require.Error(t, c.Host(c.LeaderOf(name)).Store(name).Transfer(t.Context(), c.ID(1)))
 		}
-		c.Host(1).Node().DeclineLeadership(false)
+		bridge.Node(c.Host(1).Node()).DeclineLeadership(false)
 		time.Sleep(time.Minute)
-		c.Host(0).Node().DeclineLeadership(true)
+		bridge.Node(c.Host(0).Node()).DeclineLeadership(true)
 		time.Sleep(20 * time.Second)
-		c.Host(0).Node().DeclineLeadership(false)
+		bridge.Node(c.Host(0).Node()).DeclineLeadership(false)
 		time.Sleep(2 * time.Minute)
 		require.Equal(t, []int{2, 2, 2}, countLeaders(c, stores))
 	})

@@ -1,43 +1,34 @@
 package model
 
-import "fmt"
+import (
+	"fmt"
+
+	"github.com/ledgerkv/ledgerkv/internal/api/kvcode"
+)
 
 // Target is the property that a comparison tests. The function that begins the comparison sets it.
 type Target uint8
 
-// These numbers are stored in the Raft log, so they must not change.
-const (
-	targetVersion    Target = 1
-	targetCreate     Target = 2
-	targetMod        Target = 3
-	targetValue      Target = 4
-	targetLease      Target = 5
-	targetCount      Target = 6
-	targetNextOffset Target = 7
-	targetGeneration Target = 8
-	targetSeen       Target = 9
-)
-
 // String returns the target's name.
 func (t Target) String() string {
 	switch t {
-	case targetVersion:
+	case kvcode.TargetVersion:
 		return "version"
-	case targetCreate:
+	case kvcode.TargetCreate:
 		return "create"
-	case targetMod:
+	case kvcode.TargetMod:
 		return "mod"
-	case targetValue:
+	case kvcode.TargetValue:
 		return "value"
-	case targetLease:
+	case kvcode.TargetLease:
 		return "lease"
-	case targetCount:
+	case kvcode.TargetCount:
 		return "count"
-	case targetNextOffset:
+	case kvcode.TargetNextOffset:
 		return "offset"
-	case targetGeneration:
+	case kvcode.TargetGeneration:
 		return "generation"
-	case targetSeen:
+	case kvcode.TargetSeen:
 		return "seen"
 	}
 	return fmt.Sprintf("target(%d)", uint8(t))
@@ -46,24 +37,16 @@ func (t Target) String() string {
 // Operator is a comparison's operator. The methods of [Property] set it.
 type Operator uint8
 
-// These numbers are stored in the Raft log, so they must not change.
-const (
-	equal    Operator = 1
-	notEqual Operator = 2
-	less     Operator = 3
-	greater  Operator = 4
-)
-
 // String returns the operator's symbol.
 func (o Operator) String() string {
 	switch o {
-	case equal:
+	case kvcode.Equal:
 		return "="
-	case notEqual:
+	case kvcode.NotEqual:
 		return "!="
-	case less:
+	case kvcode.Less:
 		return "<"
-	case greater:
+	case kvcode.Greater:
 		return ">"
 	}
 	return fmt.Sprintf("operator(%d)", uint8(o))
@@ -91,28 +74,28 @@ type Compare struct {
 // Version begins a comparison of a key's version. Version(key).Equals(0) holds if key doesn't
 // exist.
 func Version(key []byte) Property[uint64] {
-	return Property[uint64]{target: targetVersion, key: key}
+	return Property[uint64]{target: kvcode.TargetVersion, key: key}
 }
 
 // CreateRevision begins a comparison of a key's create revision, 0 for a missing key.
 func CreateRevision(key []byte) Property[Revision] {
-	return Property[Revision]{target: targetCreate, key: key}
+	return Property[Revision]{target: kvcode.TargetCreate, key: key}
 }
 
 // ModRevision begins a comparison of a key's mod revision, 0 for a missing key.
 func ModRevision(key []byte) Property[Revision] {
-	return Property[Revision]{target: targetMod, key: key}
+	return Property[Revision]{target: kvcode.TargetMod, key: key}
 }
 
 // Value begins a comparison of a key's value. No such comparison holds for a missing key.
 func Value(key []byte) Property[[]byte] {
-	return Property[[]byte]{target: targetValue, key: key}
+	return Property[[]byte]{target: kvcode.TargetValue, key: key}
 }
 
 // KeyLease begins a comparison of a key's lease, which is 0 if the key has no lease or does not
 // exist.
-func KeyLease(key []byte) Property[LeaseID] {
-	return Property[LeaseID]{target: targetLease, key: key}
+func KeyLease(key []byte) LeaseOf {
+	return LeaseOf{Property[uint64]{target: kvcode.TargetLease, key: key}}
 }
 
 // Count begins a comparison of the number of keys in [from, to), without an upper bound if to is
@@ -124,7 +107,7 @@ func KeyLease(key []byte) Property[LeaseID] {
 // A transaction may examine at most 131,072 keys. Put a Count directly after a ForRange or
 // ForPrefix comparison of the same interval, as above, so that the keys are examined only once.
 func Count(from, to []byte) Property[uint64] {
-	return Property[uint64]{target: targetCount, key: from, to: to}
+	return Property[uint64]{target: kvcode.TargetCount, key: from, to: to}
 }
 
 // ForPrefix returns a copy of c that applies to all keys that begin with c.Key.
@@ -142,31 +125,29 @@ func (c Compare) ForRange(to []byte) Compare {
 
 // Property is the left side of a comparison, as functions such as [Version] return it. T is the type of the right
 // side. Values are ordered by their bytes.
-type Property[T uint64 | Revision | LeaseID | []byte] struct {
+type Property[T uint64 | Revision | []byte] struct {
 	target  Target
 	key, to []byte
 }
 
 // Equals holds when the property is v.
-func (p Property[T]) Equals(v T) Compare { return p.compare(equal, v) }
+func (p Property[T]) Equals(v T) Compare { return p.compare(kvcode.Equal, v) }
 
 // NotEquals holds when the property is not v.
-func (p Property[T]) NotEquals(v T) Compare { return p.compare(notEqual, v) }
+func (p Property[T]) NotEquals(v T) Compare { return p.compare(kvcode.NotEqual, v) }
 
 // Less holds when the property is less than v.
-func (p Property[T]) Less(v T) Compare { return p.compare(less, v) }
+func (p Property[T]) Less(v T) Compare { return p.compare(kvcode.Less, v) }
 
 // Greater holds when the property is greater than v.
-func (p Property[T]) Greater(v T) Compare { return p.compare(greater, v) }
+func (p Property[T]) Greater(v T) Compare { return p.compare(kvcode.Greater, v) }
 
 func (p Property[T]) compare(op Operator, v T) Compare {
-	c := Compare{Target: p.target, Operator: op, Key: p.key, Interval: p.target == targetCount, To: p.to}
+	c := Compare{Target: p.target, Operator: op, Key: p.key, Interval: p.target == kvcode.TargetCount, To: p.to}
 	switch v := any(v).(type) {
 	case uint64:
 		c.Number = v
 	case Revision:
-		c.Number = uint64(v)
-	case LeaseID:
 		c.Number = uint64(v)
 	case []byte:
 		c.Value = v
@@ -174,19 +155,28 @@ func (p Property[T]) compare(op Operator, v T) Compare {
 	return c
 }
 
+// LeaseOf is the left side of a comparison of a key's lease; see [KeyLease]. Leases have no order.
+type LeaseOf struct{ id Property[uint64] }
+
+// Equals holds when the lease is id.
+func (l LeaseOf) Equals(id LeaseID) Compare { return l.id.Equals(uint64(id)) }
+
+// NotEquals holds when the lease is not id.
+func (l LeaseOf) NotEquals(id LeaseID) Compare { return l.id.NotEquals(uint64(id)) }
+
 // Validate fails with an *InvalidError if the comparison is malformed.
 func (c Compare) Validate() error {
 	if err := c.validateKeys(); err != nil {
 		return err
 	}
-	if c.Target < targetVersion || c.Target > targetSeen {
+	if c.Target < kvcode.TargetVersion || c.Target > kvcode.TargetSeen {
 		return &InvalidError{Field: "target", Problem: fmt.Sprintf(
 			"expected version, create, mod, value, lease, count, offset, generation or seen, found %v", c.Target)}
 	}
-	if c.Operator < equal || c.Operator > greater {
+	if c.Operator < kvcode.Equal || c.Operator > kvcode.Greater {
 		return &InvalidError{Field: "operator", Problem: fmt.Sprintf("expected =, !=, < or >, found %v", c.Operator)}
 	}
-	if c.Target == targetValue && c.Number != 0 || c.Target != targetValue && len(c.Value) != 0 {
+	if c.Target == kvcode.TargetValue && c.Number != 0 || c.Target != kvcode.TargetValue && len(c.Value) != 0 {
 		return &InvalidError{
 			Field:   "operand",
 			Problem: fmt.Sprintf("expected that of %v alone, found a number and a value", c.Target),

@@ -8,6 +8,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvcode"
 	"github.com/ledgerkv/ledgerkv/internal/api/limits/kvlimit"
 )
 
@@ -141,18 +142,18 @@ func TrimStream(stream string, offset uint64) Op {
 func (k OpKind) OnStreams() bool { return (k >= OpAppend && k <= OpDeleteStream) || k == OpTrimStream }
 
 // OnStreams reports whether the target is a property of a stream instead of a key.
-func (t Target) OnStreams() bool { return t >= targetNextOffset && t <= targetSeen }
+func (t Target) OnStreams() bool { return t >= kvcode.TargetNextOffset && t <= kvcode.TargetSeen }
 
 // NextOffset returns the left side of a comparison: the offset that a stream's next message will
 // get. For a missing stream, that offset is 0.
 func NextOffset(stream string) Property[uint64] {
-	return Property[uint64]{target: targetNextOffset, key: []byte(stream)}
+	return Property[uint64]{target: kvcode.TargetNextOffset, key: []byte(stream)}
 }
 
 // StreamGeneration returns the left side of a comparison: the stream's [StreamInfo.Generation]. For
 // a missing stream, the generation is 0.
 func StreamGeneration(stream string) Property[uint64] {
-	return Property[uint64]{target: targetGeneration, key: []byte(stream)}
+	return Property[uint64]{target: kvcode.TargetGeneration, key: []byte(stream)}
 }
 
 // ValidateStream fails with an *InvalidError unless name is 1 to 255 bytes of UTF-8
@@ -182,8 +183,7 @@ func isPrintableASCII(s string) bool {
 }
 
 func tooLarge(field, unit string, most, found int) error {
-	return &InvalidError{Field: field, Err: ErrTooLarge,
-		Problem: fmt.Sprintf("expected at most %d %s, found %d", most, unit, found)}
+	return &InvalidError{Field: field, Err: ErrTooLarge, Problem: kvlimit.Excess(unit, most, found)}
 }
 
 // validateOnStreams is Validate for an operation on streams.

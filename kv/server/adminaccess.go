@@ -14,6 +14,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/serve/monitor"
 	"github.com/ledgerkv/ledgerkv/internal/serve/service"
+	"github.com/ledgerkv/ledgerkv/internal/serve/web"
 	"github.com/ledgerkv/ledgerkv/secure"
 )
 
@@ -154,7 +155,7 @@ func (s *Server) certificateSuffices(r *http.Request) bool {
 	if s.opts.AdminAccess.Status != "" || s.opts.Identify != nil || !s.svc.MissesUsers() {
 		return false
 	}
-	_, err := certifiedUser(r)
+	_, err := web.CertifiedUser(r)
 	return err == nil
 }
 
@@ -234,7 +235,7 @@ func (s *Server) identifyCaller(r *http.Request) (user string, err error) {
 	if who, found := s.console.Session(r); found {
 		return s.svc.Identify(who)
 	}
-	name, uncertified := certifiedUser(r)
+	name, uncertified := web.CertifiedUser(r)
 	user, err = s.svc.Identify(rpc.Credentials{Name: name})
 	return user, cmp.Or(err, uncertified)
 }
@@ -246,13 +247,4 @@ func bearerToken(r *http.Request) string {
 		return ""
 	}
 	return strings.TrimSpace(token)
-}
-
-// certifiedUser returns the common name of the client's certificate. It fails if the client
-// presented no certificate from the cluster's certificate authority.
-func certifiedUser(r *http.Request) (user string, err error) {
-	if r.TLS == nil || len(r.TLS.VerifiedChains) == 0 {
-		return "", errors.New("expected a client certificate of the cluster's authority, found none")
-	}
-	return r.TLS.VerifiedChains[0][0].Subject.CommonName, nil
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/server"
 	"github.com/ledgerkv/ledgerkv/node"
+	"github.com/ledgerkv/ledgerkv/node/model"
 )
 
 // sums returns the sum of each family's series, with the number of observations for a histogram.
@@ -80,7 +81,7 @@ func TestEveryFamilyMovesHoweverTheNodeIsAssembled(t *testing.T) {
 			hooks.Disconnected("n2", nil)
 			hooks.Dropped("n2", 1)
 			hooks.Refused("n2", "")
-			for event := range node.SnapshotInstalled + 1 {
+			for event := range model.SnapshotInstalled + 1 {
 				hooks.Image(1, event, 1)
 			}
 			found := sums(t, collector)

@@ -16,10 +16,14 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/internal/base/disk"
+	"github.com/ledgerkv/ledgerkv/internal/node/bridge"
+	"github.com/ledgerkv/ledgerkv/internal/node/config"
+	"github.com/ledgerkv/ledgerkv/internal/node/instance"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
 	"github.com/ledgerkv/ledgerkv/kv/server"
 	"github.com/ledgerkv/ledgerkv/node"
+	"github.com/ledgerkv/ledgerkv/node/model"
 	"github.com/ledgerkv/ledgerkv/node/transport"
 )
 
@@ -52,7 +56,7 @@ func TestAPanicInAnObserverIsLoggedOnce(t *testing.T) {
 			opts.Node.Logger = log.logger()
 			opts.Node.Hooks.Flushed = func(node.GroupID, int, time.Duration) { panic("flushed") }
 			opts.Node.Hooks.RoleChanged = func(node.GroupID, string, node.RoleState) { panic("role") }
-			opts.Node.Hooks.Opening = func(node.GroupID, string, node.Opening) { panic("opening") }
+			opts.Node.Hooks.Opening = func(node.GroupID, string, model.Opening) { panic("opening") }
 			opts.Observe.Tracer = func(_ context.Context, op string, _ time.Time) func(kv.Trace) {
 				if op == "put" {
 					panic("trace")
@@ -121,20 +125,20 @@ func TestAPanicInServingIsTheErrorOfOpenHost(t *testing.T) {
 
 func TestAPanicInACheckBeforeABootstrapIsItsError(t *testing.T) {
 	t.Parallel()
-	for value, set := range map[string]func(*node.Options){
-		"restore": func(o *node.Options) {
+	for value, set := range map[string]func(*config.Options){
+		"restore": func(o *config.Options) {
 			o.Restore = func(context.Context, func(node.RestoreOptions) error) error { panic("restore") }
 		},
-		"check": func(o *node.Options) {
+		"check": func(o *config.Options) {
 			o.Peers = append(o.Peers, node.Peer{ID: "n2", Address: "memory:n2"})
 			o.MayBootstrap = func(context.Context) error { panic("check") }
 		},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			var log panicLog
-			opts := loneNode(log.logger())
+			opts := bridge.Options(loneNode(log.logger()))
 			set(&opts)
-			n, err := node.Open(opts)
+			n, err := instance.Open(opts)
 			require.NoError(t, err)
 			if opts.Restore != nil {
 				n.StartJoin()

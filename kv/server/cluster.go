@@ -10,6 +10,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
+	"github.com/ledgerkv/ledgerkv/internal/node/bridge"
 	"github.com/ledgerkv/ledgerkv/internal/serve/observe"
 	"github.com/ledgerkv/ledgerkv/internal/serve/service"
 	"github.com/ledgerkv/ledgerkv/internal/store/clusterinfo"
@@ -115,14 +116,14 @@ func changeCluster(ctx context.Context, host *kv.Host, args *rpc.ChangeArgs) err
 		return rpc.BadRequest(rpc.FieldMembers, "expected no condition on a change of the whole cluster")
 	}
 	changes := changesOf(args)
-	members := clusterinfo.Of(host.Node()).Nodes
+	members := clusterinfo.Of(bridge.Node(host.Node())).Nodes
 	err := invite(ctx, func(ctx context.Context) error {
 		for _, c := range changes {
 			known := slices.ContainsFunc(members, func(m model.NodeInfo) bool { return m.ID == string(c.ID.Name()) })
 			if known || (c.Kind != kv.AddLearner && c.Kind != kv.AddVoter) {
 				continue
 			}
-			if _, err := host.Node().Invite(ctx, c.ID, c.Address); err != nil {
+			if _, err := bridge.Node(host.Node()).Invite(ctx, c.ID, c.Address); err != nil {
 				return err
 			}
 		}

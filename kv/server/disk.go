@@ -1,6 +1,8 @@
 package server
 
-import "time"
+import (
+	"time"
+)
 
 // diskInterval is how often the disk's free space is looked up.
 const diskInterval = time.Second

@@ -11,6 +11,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/api/rights"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
+	"github.com/ledgerkv/ledgerkv/internal/node/bridge"
 	"github.com/ledgerkv/ledgerkv/internal/serve/service"
 	"github.com/ledgerkv/ledgerkv/internal/store/export"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
@@ -32,7 +33,8 @@ func (h handler) export(ctx context.Context, r *service.Request, call *rpc.Call,
 	source := &export.Source{Node: h.node.Load(), Cluster: h.opts.Cluster, Unconfirmed: args.Unconfirmed}
 	defer source.Close()
 	for _, g := range h.all() {
-		source.Groups = append(source.Groups, export.Group{ID: g.ID, Name: g.Name, Replica: g.Group.Group, Err: g.Err})
+		source.Groups = append(source.Groups,
+			export.Group{ID: g.ID, Name: g.Name, Replica: bridge.Group(g.Group.Group), Err: g.Err})
 	}
 	e := exporter{source: source, call: call, hold: r.Hold, permission: h.svc.Stream(r)}
 	if err := e.reserve(0); err != nil {

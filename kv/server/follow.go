@@ -8,6 +8,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/api/rights"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
+	"github.com/ledgerkv/ledgerkv/internal/node/bridge"
 	"github.com/ledgerkv/ledgerkv/internal/serve/service"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/internal/commitlog"
@@ -29,19 +30,19 @@ func (h handler) follow(
 		return err
 	}
 	group := g.Group.Group
-	err = fault.Guard(ctx, service.StreamInterval, group.KeepingUp, func(ctx context.Context) error {
-		return commitlog.CheckStart(ctx, h.node.Load(), group, kv.Index(args.From), args.Term)
+	err = fault.Guard(ctx, service.StreamInterval, bridge.Group(group).KeepingUp, func(ctx context.Context) error {
+		return commitlog.CheckStart(ctx, h.node.Load(), bridge.Group(group), kv.Index(args.From), args.Term)
 	})
 	if err != nil {
 		return err
 	}
 	partBytes := cmp.Or(int(min(args.MaxBytes, maxFollowBytes)), commitlog.BatchBytes)
-	cursor := commitlog.NewCursor(group, r.Hold, kv.Index(args.From), args.Term, partBytes)
+	cursor := commitlog.NewCursor(bridge.Group(group), r.Hold, kv.Index(args.From), args.Term, partBytes)
 	f := follower{cursor: cursor, hold: r.Hold, client: call,
 		wait: func(ctx context.Context, end kv.Index) (bool, error) {
 			grown, err := g.progress.await(ctx, h.ctx, end, h.opts.QuietInterval)
 			if err == nil {
-				err = group.KeepingUp() // The client continues at another node.
+				err = bridge.Group(group).KeepingUp() // The client continues at another node.
 			}
 			return grown, err
 		}}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/api/scan/inspect"
+	"github.com/ledgerkv/ledgerkv/internal/node/bridge"
 	"github.com/ledgerkv/ledgerkv/internal/serve/monitor"
 	"github.com/ledgerkv/ledgerkv/internal/serve/service"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -58,7 +59,7 @@ func newGroupTable(all []*served) *groupTable {
 
 func (s *Server) newServed(g Group) *served {
 	if s.ownsMonitor {
-		s.monitor.SetGroup(monitor.Group{ID: g.ID, Name: g.Name, Group: g.Group, Err: g.Err})
+		s.monitor.SetGroup(monitor.Group{ID: g.ID, Name: g.Name, Group: bridge.Group(g.Group), Err: g.Err})
 	}
 	return &served{Group: g, progress: progress{group: g.Group}}
 }
@@ -71,7 +72,7 @@ func (s *Server) all() []*served { return s.groups.Load().all }
 
 // stateOf returns the state of the very replica for which a request was allowed.
 func (s *Server) stateOf(allowed service.Group) (*served, error) {
-	if g := s.group(allowed.Name); g != nil && g.Group.Group == allowed.Replica {
+	if g := s.group(allowed.Name); g != nil && bridge.Group(g.Group.Group) == allowed.Replica {
 		return g, nil
 	}
 	return nil, errReplicaGone

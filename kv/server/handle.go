@@ -14,6 +14,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/api/session"
 	"github.com/ledgerkv/ledgerkv/internal/api/session/once"
 	"github.com/ledgerkv/ledgerkv/internal/api/streams/consumerkeys"
+	"github.com/ledgerkv/ledgerkv/internal/node/bridge"
 	"github.com/ledgerkv/ledgerkv/internal/serve/monitor"
 	"github.com/ledgerkv/ledgerkv/internal/serve/service"
 	"github.com/ledgerkv/ledgerkv/internal/store/errcode"
@@ -274,9 +275,9 @@ func (h handler) call(
 	case *rpc.LeasesArgs:
 		return leases(ctx, r, g, a)
 	case *rpc.AppendArgs:
-		return appendOne(ctx, r, g.Replica, a)
+		return appendOne(ctx, r, bridge.PublicGroup(g.Replica), a)
 	case *rpc.AppendBatchArgs:
-		return appendBatch(ctx, r, g.Replica, a)
+		return appendBatch(ctx, r, bridge.PublicGroup(g.Replica), a)
 	case *rpc.LogGetArgs:
 		return h.logGet(ctx, r, g, a)
 	case *rpc.LogFollowArgs:
@@ -284,15 +285,15 @@ func (h handler) call(
 	case *rpc.ExportArgs:
 		return nil, h.export(ctx, r, call, a)
 	case *rpc.TrimArgs:
-		return trim(ctx, r, g.Replica, a)
+		return trim(ctx, r, bridge.PublicGroup(g.Replica), a)
 	case *rpc.MembersArgs:
 		return h.members(ctx, g, a)
 	case *rpc.ChangeArgs:
 		return h.change(ctx, r, g, a)
 	case *rpc.TransferArgs:
-		return transfer(ctx, r, g.Replica, a)
+		return transfer(ctx, r, bridge.PublicGroup(g.Replica), a)
 	case *rpc.FormatArgs:
-		return raiseFormat(ctx, r, g.Replica, a)
+		return raiseFormat(ctx, r, bridge.PublicGroup(g.Replica), a)
 	case *rpc.AccessArgs:
 		return readAccess(ctx, g.Store)
 	case *rpc.ChangeAccessArgs:
@@ -326,7 +327,8 @@ func (s *Server) lookup(name string) service.Group {
 	if g == nil || (g.Group.Group != nil && errors.Is(g.Group.Group.Serving(), node.ErrGroupDropped)) {
 		return service.Absent(name)
 	}
-	out := service.Group{Name: name, Replica: g.Group.Group, Store: g.Store, Log: g.Engine == "" && g.Store == nil}
+	out := service.Group{Name: name, Replica: bridge.Group(g.Group.Group), Store: g.Store,
+		Log: g.Engine == "" && g.Store == nil}
 	if out.Replica == nil {
 		problem := "group " + name + " is being opened"
 		if found := s.monitor.GroupProblem(name); found != nil {

@@ -9,6 +9,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/api/limits/budget"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/api/scan/paging"
+	"github.com/ledgerkv/ledgerkv/internal/node/bridge"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv"
 )
@@ -37,11 +38,11 @@ func (h handler) hash(
 		}
 		return &out, nil
 	}
-	if kvmachine.IsNew(store.Group()) {
+	if kvmachine.IsNew(bridge.Group(store.Group())) {
 		return nil, kvmachine.ErrNew
 	}
 	metadata := func(ctx context.Context) error {
-		sum, applied, err := kvmachine.MetadataHash(ctx, hold, store.Group())
+		sum, applied, err := kvmachine.MetadataHash(ctx, hold, bridge.Group(store.Group()))
 		out.Metadata, out.MetadataApplied = sum, uint64(applied)
 		return err
 	}

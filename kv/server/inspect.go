@@ -10,6 +10,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/api/scan/inspect"
+	"github.com/ledgerkv/ledgerkv/internal/node/bridge"
 	"github.com/ledgerkv/ledgerkv/internal/serve/overview"
 	"github.com/ledgerkv/ledgerkv/internal/serve/service"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
@@ -165,7 +166,7 @@ func (s *Server) noteAges() {
 	for {
 		for _, g := range s.all() {
 			if g.Store != nil {
-				_, revision := kvmachine.Revisions(g.Group.Group)
+				_, revision := kvmachine.Revisions(bridge.Group(g.Group.Group))
 				g.ages.Note(uint64(revision))
 			}
 		}

@@ -46,7 +46,7 @@ func (s *Server) redirect(name string, id node.GroupID) error {
 	if n == nil {
 		return nil
 	}
-	groups := n.Internal().Finder.Named(name)
+	groups := n.Finder.Named(name)
 	i := slices.IndexFunc(groups, func(g node.ClusterGroup) bool {
 		// A declared group that this node holds and does not serve is not meant for clients.
 		declaredElsewhere := !g.Local && len(g.Members.Members) > 0
@@ -99,7 +99,7 @@ func (s *Server) catchUpWithCatalog(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, s.opts.LeaderWait)
 	defer cancel()
-	finder := n.Internal().Finder
+	finder := n.Finder
 	if err := finder.CatchUp(ctx); err != nil {
 		return err
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/api/limits/budget"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
+	"github.com/ledgerkv/ledgerkv/internal/node/bridge"
 	"github.com/ledgerkv/ledgerkv/internal/serve/service"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/internal/commitlog"
@@ -17,7 +18,7 @@ import (
 func appendOne(ctx context.Context, r *service.Request, group *node.Group, args *rpc.AppendArgs) (rpc.Message, error) {
 	ctx, cancel := appendContext(ctx, kv.Ack(args.Ack))
 	defer cancel()
-	at, err := commitlog.Append(ctx, group, kv.Ack(args.Ack), args.Body, r.BeginWrite())
+	at, err := commitlog.Append(ctx, bridge.Group(group), kv.Ack(args.Ack), args.Body, r.BeginWrite())
 	return &rpc.AppendResult{Index: uint64(at.Index), Term: at.Term, Position: at.Position, Length: at.Length,
 		Ack: uint8(at.Ack)}, err
 }
@@ -31,7 +32,7 @@ func appendBatch(
 	for i := range bodies {
 		bodies[i] = args.Bodies[i].Body
 	}
-	all, err := commitlog.AppendBatch(ctx, group, kv.Ack(args.Ack), bodies, r.BeginWrite())
+	all, err := commitlog.AppendBatch(ctx, bridge.Group(group), kv.Ack(args.Ack), bodies, r.BeginWrite())
 	if err != nil {
 		return nil, err
 	}
@@ -77,7 +78,7 @@ func recordOf(r *kv.Record) rpc.Record {
 
 func trim(ctx context.Context, r *service.Request, group *node.Group, args *rpc.TrimArgs) (rpc.Message, error) {
 	r.Change = fmt.Sprintf("below %d", args.First)
-	return &rpc.Empty{}, commitlog.Trim(ctx, group, kv.Index(args.First))
+	return &rpc.Empty{}, commitlog.Trim(ctx, bridge.Group(group), kv.Index(args.First))
 }
 
 // raiseFormat activates a higher entry format, and returns once that is committed.

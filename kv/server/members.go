@@ -9,6 +9,8 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/base/listen"
+	"github.com/ledgerkv/ledgerkv/internal/node/bridge"
+	"github.com/ledgerkv/ledgerkv/internal/node/replica"
 	"github.com/ledgerkv/ledgerkv/internal/serve/observe"
 	"github.com/ledgerkv/ledgerkv/internal/serve/overview"
 	"github.com/ledgerkv/ledgerkv/internal/serve/service"
@@ -129,7 +131,7 @@ func (h handler) members(ctx context.Context, g service.Group, args *rpc.Members
 }
 
 // addProgress adds each member's replication progress, as the leader knows it.
-func (s *Server) addProgress(members []model.Member, st *node.Status) {
+func (s *Server) addProgress(members []model.Member, st *replica.Status) {
 	c := st.Members.Configuration
 	for i := range members {
 		m := &members[i]
@@ -188,7 +190,9 @@ func (h handler) change(
 	if err := clusterinfo.CheckAddresses(h.membersOf(g.Replica.Members().Configuration), changes); err != nil {
 		return nil, err
 	}
-	err := invite(ctx, func(ctx context.Context) error { return inviteNew(ctx, h.node.Load(), g.Replica, changes) })
+	err := invite(ctx, func(ctx context.Context) error {
+		return inviteNew(ctx, bridge.PublicNode(h.node.Load()), bridge.PublicGroup(g.Replica), changes)
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -232,7 +236,7 @@ func inviteNew(ctx context.Context, n *node.Node, group *node.Group, changes []k
 				id = known.ID
 			}
 		}
-		if _, err := n.Invite(ctx, id, c.Address); err != nil {
+		if _, err := bridge.Node(n).Invite(ctx, id, c.Address); err != nil {
 			return err
 		}
 	}

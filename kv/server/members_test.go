@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
+	"github.com/ledgerkv/ledgerkv/internal/node/config"
 	"github.com/ledgerkv/ledgerkv/kv/server"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/raft"
@@ -71,14 +72,14 @@ func TestTheFormatIsRaised(t *testing.T) {
 		c := newCluster(t, 3)
 		leads, follows := c.leader("kv")
 		require.Equal(t, rpc.CodeNotLeader, refused(c, follows, "kv", rpc.VerbFormat, &rpc.FormatArgs{}).Code)
-		require.Equal(t, rpc.FormatResult{Format: node.HighestFormat},
+		require.Equal(t, rpc.FormatResult{Format: config.HighestFormat},
 			call[rpc.FormatResult](c, leads, "kv", rpc.VerbFormat, &rpc.FormatArgs{}))
-		e := refused(c, leads, "kv", rpc.VerbFormat, &rpc.FormatArgs{To: node.HighestFormat + 1})
+		e := refused(c, leads, "kv", rpc.VerbFormat, &rpc.FormatArgs{To: config.HighestFormat + 1})
 		require.Equal(t, rpc.CodeBadRequest, e.Code)
 		require.Equal(t, "format", e.Field)
-		require.Contains(t, e.Problem, fmt.Sprintf("every member has to support format %d", node.HighestFormat+1))
+		require.Contains(t, e.Problem, fmt.Sprintf("every member has to support format %d", config.HighestFormat+1))
 		status := call[rpc.NodeStatus](c, leads, "", rpc.VerbStatus, &rpc.Empty{})
-		require.Equal(t, []uint32{node.HighestFormat, node.HighestFormat, 1},
+		require.Equal(t, []uint32{config.HighestFormat, config.HighestFormat, 1},
 			[]uint32{status.Format, status.Groups[0].Format, status.Groups[1].Format})
 	})
 }

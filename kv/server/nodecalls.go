@@ -33,7 +33,7 @@ func (s *Server) isMember(name string) bool {
 	members := s.memberNames.Load()
 	if now := n.ClusterChanged(); members == nil || members.asOf != now {
 		members = &memberNames{asOf: now, names: map[string]bool{}}
-		for _, x := range n.Internal().Finder.Nodes() {
+		for _, x := range n.Finder.Nodes() {
 			members.names[string(x.ID.Name())] = true
 		}
 		s.memberNames.Store(members)
@@ -44,13 +44,13 @@ func (s *Server) isMember(name string) bool {
 // hasPass reports whether a member asks for its admin pages, with a pass in place of a node's certificate.
 func (s *Server) hasPass(call *rpc.Call, op service.Op) bool {
 	n := s.node.Load()
-	return op.ForNodes() && n != nil && n.Internal().Passes.IsMembers(call.Credentials().Token)
+	return op.ForNodes() && n != nil && n.Passes.IsMembers(call.Credentials().Token)
 }
 
 // passFor returns the token with which this node's admin pages ask another node, or "".
 func (s *Server) passFor(name string) string {
 	if n := s.node.Load(); n != nil {
-		return n.Internal().Passes.For(name)
+		return n.Passes.For(name)
 	}
 	return ""
 }

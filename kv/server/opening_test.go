@@ -12,6 +12,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/server"
 	"github.com/ledgerkv/ledgerkv/node"
+	"github.com/ledgerkv/ledgerkv/node/model"
 )
 
 // TestAServerBeforeItsNode: the pages answer and clients are sent elsewhere; a group is served once
@@ -30,7 +31,7 @@ func TestAServerBeforeItsNode(t *testing.T) {
 		Groups:    []kv.GroupOptions{kv.LogGroup(2, "log"), brokenGroup()},
 		Frontends: portsAt("127.0.0.1:0", ""),
 	}
-	opts.Node.Hooks.Opening = func(_ node.GroupID, name string, _ node.Opening) {
+	opts.Node.Hooks.Opening = func(_ node.GroupID, name string, _ model.Opening) {
 		if name == "broken" {
 			hold()
 		}
@@ -84,9 +85,9 @@ func TestProgressIsShown(t *testing.T) {
 	require.NoError(t, err)
 	defer s.Close()
 	opening := metrics.Hooks().Opening
-	opening(1, "kv", node.Opening{})
+	opening(1, "kv", model.Opening{})
 	require.Regexp(t, `^group kv is being opened, for \d+s so far$`, s.Unready()[1])
-	opening(1, "kv", node.Opening{Step: "loading the snapshot", Done: 300 << 20, Total: 1200<<20 + 1})
+	opening(1, "kv", model.Opening{Step: "loading the snapshot", Done: 300 << 20, Total: 1200<<20 + 1})
 	require.Regexp(t, `^group kv is being opened, for \d+s so far: loading the snapshot, 300 of 1201 MiB$`, s.Unready()[1])
 	require.Empty(t, s.Unhealthy())
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
+	"github.com/ledgerkv/ledgerkv/internal/node/bridge"
 	"github.com/ledgerkv/ledgerkv/internal/serve/overview"
 	"github.com/ledgerkv/ledgerkv/internal/store/errcode"
 	"github.com/ledgerkv/ledgerkv/kv"
@@ -79,7 +80,7 @@ func TestPagesWithUsersAndNoTLS(t *testing.T) {
 		return errcode.Of(conn.Call(t.Context(), group, verb, args, result))
 	}
 	status := func(token string) rpc.Code { return call(token, "", rpc.VerbStatus, &rpc.Empty{}, &rpc.NodeStatus{}) }
-	passes := c.Host(follower).Node().Internal().Passes
+	passes := bridge.Node(c.Host(follower).Node()).Passes
 	pass := passes.For(string(c.ID(leader)))
 	require.Equal(t, rpc.CodeOK, status(pass))
 	require.Equal(t, rpc.CodeDenied, status(""))
@@ -93,9 +94,9 @@ func TestAPassEndsWithTheMembership(t *testing.T) {
 		c := kvtest.New(t, 3)
 		counts := func() bool {
 			time.Sleep(100 * time.Millisecond)
-			pass := c.Host(2).Node().Internal().Passes.For(string(c.ID(0)))
+			pass := bridge.Node(c.Host(2).Node()).Passes.For(string(c.ID(0)))
 			require.NotEmpty(t, pass)
-			return c.Host(0).Node().Internal().Passes.IsMembers(access.HashToken(pass))
+			return bridge.Node(c.Host(0).Node()).Passes.IsMembers(access.HashToken(pass))
 		}
 		require.True(t, counts())
 		removal := []kv.MemberChange{{Kind: kv.RemoveMember, ID: c.ID(2)}}

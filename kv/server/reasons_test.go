@@ -17,6 +17,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/kv/server"
 	"github.com/ledgerkv/ledgerkv/node"
+	"github.com/ledgerkv/ledgerkv/raft"
 )
 
 // reasons are those that a server has logged.
@@ -159,7 +160,7 @@ func TestARemovedNodeSaysSo(t *testing.T) {
 		c := newCluster(t, 3)
 		leads, follows := c.leader("log")
 		_, err := leads.node.Group("log").ChangeMembers(c.context(),
-			[]node.MemberChange{{Kind: node.RemoveMember, ID: follows.id}}, nil)
+			[]raft.MemberChange{{Kind: raft.RemoveMember, ID: follows.id}}, nil)
 		require.NoError(t, err)
 		require.EventuallyWithT(t, func(t *assert.CollectT) {
 			require.Contains(t, strings.Join(follows.server.Unready(), "\n"),

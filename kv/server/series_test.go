@@ -15,7 +15,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/kv/model"
-	"github.com/ledgerkv/ledgerkv/node"
+	nodemodel "github.com/ledgerkv/ledgerkv/node/model"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
@@ -80,9 +80,9 @@ func TestEveryLabelHasASeriesFromTheStart(t *testing.T) {
 				require.Contains(t, text, `ledgerkv_peer_messages_dropped_total{peer="`+string(m.ID)+`"} `)
 			}
 		}
-		for event := range constants(t, "../../node/hooks.go", "SnapshotEvent") {
+		for event := range constants(t, "../../node/model/hooks.go", "SnapshotEvent") {
 			_, _, before := fetch(t, n, "/metrics")
-			n.host.Options().Node.Hooks.Image(2, node.SnapshotEvent(event), 1)
+			n.host.Options().Node.Hooks.Image(2, nodemodel.SnapshotEvent(event), 1)
 			_, _, after := fetch(t, n, "/metrics")
 			counts := regexp.MustCompile(`(?m)^ledgerkv_snapshots_\w+_total\{group="log"\} .*$`)
 			require.NotEqual(t, counts.FindAllString(before, -1), counts.FindAllString(after, -1),

@@ -13,6 +13,8 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/api/limits/budget"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/base/logging"
+	"github.com/ledgerkv/ledgerkv/internal/node/bridge"
+	"github.com/ledgerkv/ledgerkv/internal/node/instance"
 	"github.com/ledgerkv/ledgerkv/internal/serve/monitor"
 	"github.com/ledgerkv/ledgerkv/internal/serve/overview"
 	"github.com/ledgerkv/ledgerkv/internal/serve/service"
@@ -31,7 +33,7 @@ type Server struct {
 	// ownsMonitor is false if monitor is a host's.
 	ownsMonitor bool
 	// node is nil while it is being opened.
-	node atomic.Pointer[node.Node]
+	node atomic.Pointer[instance.Node]
 	// memberNames is the cache of isMember.
 	memberNames atomic.Pointer[memberNames]
 	// groups is replaced as a whole, under changing.
@@ -132,12 +134,12 @@ func (s *Server) overviewOptions() overview.Options {
 
 // setNode sets the server's node, which is nil while a host opens it.
 func (s *Server) setNode(n *node.Node) {
-	s.node.Store(n)
+	s.node.Store(bridge.Node(n))
 	if n != nil && s.opts.TLS.TakesPlain() { // Otherwise the members present their certificates.
-		n.Internal().Passes.Issue()
+		bridge.Node(n).Passes.Issue()
 	}
 	if s.ownsMonitor {
-		s.monitor.SetNode(n)
+		s.monitor.SetNode(bridge.Node(n))
 	}
 }
 

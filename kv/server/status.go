@@ -9,11 +9,11 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/api/diagnosis"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
+	"github.com/ledgerkv/ledgerkv/internal/node/config"
 	"github.com/ledgerkv/ledgerkv/internal/serve/monitor"
 	"github.com/ledgerkv/ledgerkv/internal/store/clusterinfo"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv/model"
-	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
@@ -31,7 +31,7 @@ func (s *Server) Report(ctx context.Context) model.NodeStatus {
 	self := s.self()
 	out := model.NodeStatus{ID: string(self.ID), PID: int64(os.Getpid()), Version: s.opts.Version,
 		Client: self.Client, Peer: self.Peer, Admin: self.Admin, Dir: s.opts.Dir,
-		Groups: []model.GroupStatus{}, Format: node.HighestFormat, Etcd: onHostOf(s.opts.Etcd, self.Client),
+		Groups: []model.GroupStatus{}, Format: config.HighestFormat, Etcd: onHostOf(s.opts.Etcd, self.Client),
 		Auth: s.svc.HadUsers()}
 	if n := s.node.Load(); n != nil {
 		out.Format = n.Format()

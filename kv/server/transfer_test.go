@@ -10,7 +10,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
+	"github.com/ledgerkv/ledgerkv/internal/node/bridge"
 	"github.com/ledgerkv/ledgerkv/node"
+	"github.com/ledgerkv/ledgerkv/raft"
 )
 
 // The target may have been told to take over, so the answer must not say that nothing was done.
@@ -33,8 +35,8 @@ func TestATransferWhoseNodeClosesIsUncertain(t *testing.T) {
 			answered <- leads.conn.Call(c.context(), "kv", rpc.VerbTransfer, &rpc.TransferArgs{To: string(follows.id)}, &rpc.Empty{})
 		}()
 		require.Eventually(t, func() bool { // a leader that hands over refuses changes
-			change, err := leads.node.Group("kv").Internal().SubmitChange(
-				nil, &node.EntryID{Index: 1 << 40}) // never made
+			change, err := bridge.Group(leads.node.Group("kv")).SubmitChange(
+				nil, &raft.EntryID{Index: 1 << 40}) // never made
 			if err == nil {
 				_, err = change.Wait(t.Context())
 			}

@@ -13,6 +13,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/api/limits/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/api/rights"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
+	"github.com/ledgerkv/ledgerkv/internal/node/bridge"
 	"github.com/ledgerkv/ledgerkv/internal/serve/service"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv"
@@ -43,7 +44,7 @@ func (h handler) watch(
 	w := &remoteWatch{all: &h.watches, group: g, ctx: ctx, call: call, permission: h.streamPermission(r, call),
 		wantsProgress: args.Progress, sentRevision: opts.Revision - 1, release: release}
 	w.hold = r.Hold
-	w.changes = chargedWatcher{kvmachine.NewWatcher(w.group.Group.Group, opts, w.wake), w.hold}
+	w.changes = chargedWatcher{kvmachine.NewWatcher(bridge.Group(w.group.Group.Group), opts, w.wake), w.hold}
 	h.watches.add(w)
 	call.Keep(w.wake)
 	w.wake()
@@ -329,8 +330,8 @@ func (s *Server) monitorWatches() {
 			if g.Group.Group == nil || g.Store == nil {
 				continue
 			}
-			cut[g] = g.Group.Group.KeepingUp()
-			compacted, newest := kvmachine.Revisions(g.Group.Group)
+			cut[g] = bridge.Group(g.Group.Group).KeepingUp()
+			compacted, newest := kvmachine.Revisions(bridge.Group(g.Group.Group))
 			half[g] = compacted + (newest-compacted)/2
 		}
 		s.watches.wakeIf(func(w *remoteWatch) bool {

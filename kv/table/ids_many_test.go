@@ -12,6 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/node/bridge"
 	"github.com/ledgerkv/ledgerkv/internal/offline/replay"
 	"github.com/ledgerkv/ledgerkv/internal/table/tablecatalog"
 	"github.com/ledgerkv/ledgerkv/kv"
@@ -164,7 +165,7 @@ func TestBesideAnOlderNodeOnlyTheCountersThatHaveMovedAreLimited(t *testing.T) {
 			_, err = s.restore(r)
 			require.ErrorContains(t, err, "n3 runs an older release")
 		}
-		require.False(t, s.cluster.Host(0).Node().Internal().Loader.State().Uploaded, "n3 could not read the catalog")
+		require.False(t, bridge.Node(s.cluster.Host(0).Node()).Loader.State().Uploaded, "n3 could not read the catalog")
 	})
 }
 
@@ -185,14 +186,14 @@ func TestAnOlderNodeThatMissesSuchARestoreReturnsOnlyUpgraded(t *testing.T) {
 
 		s.cluster.Restart(2)
 		time.Sleep(time.Minute)
-		require.False(t, s.cluster.Host(2).Node().Internal().Loader.State().Uploaded, "it could not read that entry")
+		require.False(t, bridge.Node(s.cluster.Host(2).Node()).Loader.State().Uploaded, "it could not read that entry")
 		require.Error(t, s.cluster.Host(2).Ready())
 		s.cluster.Crash(2)
 
 		upgraded = true
 		s.cluster.Restart(2)
 		time.Sleep(time.Minute)
-		require.True(t, s.cluster.Host(2).Node().Internal().Loader.State().Uploaded)
+		require.True(t, bridge.Node(s.cluster.Host(2).Node()).Loader.State().Uploaded)
 		s.draw("shard", s.names)
 	})
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/node/bridge"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
 	"github.com/ledgerkv/ledgerkv/kv/table"
@@ -268,7 +269,7 @@ func TestAHandlesQueryContinuesWhenItsNodeLosesTheReplica(t *testing.T) {
 			for row, err := range p.byCode.Query().Rows(ctx, db) {
 				if err == nil && row.Key == 0 {
 					_, err = c.Store(0).ChangeMembers(ctx, []kv.MemberChange{{Kind: kv.RemoveMember, ID: c.ID(2)}}, nil)
-					require.Eventually(t, removed.Removed, time.Minute, 10*time.Millisecond)
+					require.Eventually(t, bridge.Group(removed).Removed, time.Minute, 10*time.Millisecond)
 				}
 				yield(row, err)
 			}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/client"
+	"github.com/ledgerkv/ledgerkv/internal/node/bridge"
 	"github.com/ledgerkv/ledgerkv/internal/store/export"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
@@ -58,7 +59,7 @@ func (e embedded) openLog(ctx context.Context) (retainedLog, archive.GroupState,
 	if err != nil {
 		return nil, archive.GroupState{}, err
 	}
-	source, state := export.OfReplica(e.Group())
+	source, state := export.OfReplica(bridge.Group(e.Group()))
 	state.Commit = view.Applied()
 	return source, state, nil
 }

@@ -60,7 +60,7 @@ type Hello struct {
 	// new cluster.
 	Newcomer bool
 	// Timeline is the Raft term in which the cluster began after its latest node.Restore or
-	// node.Recover. Timeline is 0 if the cluster was never restored or recovered. Blank is true if
+	// kv.Recover. Timeline is 0 if the cluster was never restored or recovered. Blank is true if
 	// the node is joining a cluster and has received no data yet. Such a node adopts its peer's
 	// Timeline.
 	Timeline raft.Term

@@ -318,7 +318,7 @@ func TestADamagedCheckpointNeverYieldsAnotherState(t *testing.T) {
 	require.Empty(t, scrubCheckpoint(t, mem, meta))
 }
 
-// node.Recover stops at such an error, whereas it may give up the state in a damaged checkpoint.
+// kv.Recover stops at such an error, whereas it may give up the state in a damaged checkpoint.
 func TestACheckpointReportsAMissingPermission(t *testing.T) {
 	mem := vfs.NewMem()
 	e := engine(t, openAt(t, mem, 0), 1, 1)

@@ -3,17 +3,18 @@ package kvop
 import (
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvcode"
 	"github.com/ledgerkv/ledgerkv/kv/access"
 )
 
 // The kinds of access records.
 const (
-	AccessUser         access.Kind = 1
-	AccessRole         access.Kind = 2
-	AccessToken        access.Kind = 3
-	AccessQuota        access.Kind = 4
-	AccessUserQuota    access.Kind = 5
-	AccessAuthDisabled access.Kind = 6
+	AccessUser         access.Kind = kvcode.AccessUser
+	AccessRole         access.Kind = kvcode.AccessRole
+	AccessToken        access.Kind = kvcode.AccessToken
+	AccessQuota        access.Kind = kvcode.AccessQuota
+	AccessUserQuota    access.Kind = kvcode.AccessUserQuota
+	AccessAuthDisabled access.Kind = kvcode.AccessAuthDisabled
 )
 
 // LoadAccess returns the state with the given version and records. It is the inverse of State.Records.

@@ -4,45 +4,46 @@ import (
 	"bytes"
 	"cmp"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvcode"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
 // The targets of comparisons.
 const (
 	// TargetVersion is Item.Version, 0 for a missing key.
-	TargetVersion model.Target = 1
+	TargetVersion model.Target = kvcode.TargetVersion
 	// TargetCreate is Item.CreateRevision, 0 for a missing key.
-	TargetCreate model.Target = 2
+	TargetCreate model.Target = kvcode.TargetCreate
 	// TargetMod is Item.ModRevision, 0 for a missing key.
-	TargetMod model.Target = 3
+	TargetMod model.Target = kvcode.TargetMod
 	// TargetValue is Item.Value. A comparison of a missing key's value never holds.
-	TargetValue model.Target = 4
+	TargetValue model.Target = kvcode.TargetValue
 	// TargetLease is Item.Lease, which is 0 if the key has no lease or does not exist.
-	TargetLease model.Target = 5
+	TargetLease model.Target = kvcode.TargetLease
 	// TargetCount is the number of keys in the comparison's interval.
-	TargetCount model.Target = 6
+	TargetCount model.Target = kvcode.TargetCount
 	// TargetNextOffset is the offset that a stream's next message will get, or 0 if the stream does
 	// not exist. Compare.Key holds the stream's name.
-	TargetNextOffset model.Target = 7
+	TargetNextOffset model.Target = kvcode.TargetNextOffset
 	// TargetGeneration is a stream's generation, or 0 if the stream does not exist. The generation
 	// distinguishes a stream from deleted streams of the same name. Compare.Key holds the stream's
 	// name.
-	TargetGeneration model.Target = 8
+	TargetGeneration model.Target = kvcode.TargetGeneration
 	// TargetSeen tests whether the revision in Compare.Number survived restores of the cluster; see
 	// [StreamSeen]. With the operator Equal, the comparison holds unless that revision was lost.
-	TargetSeen model.Target = 9
+	TargetSeen model.Target = kvcode.TargetSeen
 )
 
 // The operators of comparisons.
 const (
 	// Equal is =.
-	Equal model.Operator = 1
+	Equal model.Operator = kvcode.Equal
 	// NotEqual is !=.
-	NotEqual model.Operator = 2
+	NotEqual model.Operator = kvcode.NotEqual
 	// Less is <: the key's property is less than the operand.
-	Less model.Operator = 3
+	Less model.Operator = kvcode.Less
 	// Greater is >: the key's property is greater than the operand.
-	Greater model.Operator = 4
+	Greater model.Operator = kvcode.Greater
 )
 
 // StreamSeen returns a comparison that detects lost messages. The comparison fails only if the

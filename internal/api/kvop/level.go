@@ -3,17 +3,18 @@ package kvop
 import (
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvcode"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
 // The kinds of read levels.
 const (
-	LevelLinearizable    model.LevelKind = 0
-	LevelLocal           model.LevelKind = 1
-	LevelLease           model.LevelKind = 2
-	LevelAtLeastIndex    model.LevelKind = 3
-	LevelAtLeastRevision model.LevelKind = 4
-	LevelMaxStaleness    model.LevelKind = 5
+	LevelLinearizable    model.LevelKind = kvcode.LevelLinearizable
+	LevelLocal           model.LevelKind = kvcode.LevelLocal
+	LevelLease           model.LevelKind = kvcode.LevelLease
+	LevelAtLeastIndex    model.LevelKind = kvcode.LevelAtLeastIndex
+	LevelAtLeastRevision model.LevelKind = kvcode.LevelAtLeastRevision
+	LevelMaxStaleness    model.LevelKind = kvcode.LevelMaxStaleness
 )
 
 // Staleness returns the duration of a level of the kind LevelMaxStaleness.

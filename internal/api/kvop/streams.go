@@ -22,10 +22,12 @@ func ValidateStreamRead(o model.StreamReadOptions) error {
 func ValidateStreamList(o model.StreamListOptions) error {
 	var prefix, after error
 	if len(o.Prefix) > kvlimit.MaxStreamNameBytes {
-		prefix = tooLarge("prefix", "bytes", kvlimit.MaxStreamNameBytes, len(o.Prefix))
+		prefix = &model.InvalidError{Field: "prefix", Err: model.ErrTooLarge,
+			Problem: kvlimit.Excess("bytes", kvlimit.MaxStreamNameBytes, len(o.Prefix))}
 	}
 	if len(o.After) > kvlimit.MaxStreamNameBytes {
-		after = tooLarge("after", "bytes", kvlimit.MaxStreamNameBytes, len(o.After))
+		after = &model.InvalidError{Field: "after", Err: model.ErrTooLarge,
+			Problem: kvlimit.Excess("bytes", kvlimit.MaxStreamNameBytes, len(o.After))}
 	}
 	return errors.Join(prefix, after, notNegative("limit", o.Limit), o.Level.Validate())
 }
@@ -41,7 +43,8 @@ func validateCursors(cursors []model.StreamCursor) error {
 		return &model.InvalidError{Field: "cursors", Problem: "expected at least one, found none"}
 	}
 	if len(cursors) > maxCursors {
-		return tooLarge("cursors", "cursors", maxCursors, len(cursors))
+		return &model.InvalidError{Field: "cursors", Err: model.ErrTooLarge,
+			Problem: kvlimit.Excess("cursors", maxCursors, len(cursors))}
 	}
 	for i := range cursors {
 		if err := model.ValidateStream(cursors[i].Stream); err != nil {
@@ -56,9 +59,4 @@ func notNegative[T int | time.Duration](field string, value T) error {
 		return nil
 	}
 	return &model.InvalidError{Field: field, Problem: fmt.Sprintf("expected at least 0, found %v", value)}
-}
-
-func tooLarge(field, unit string, most, found int) error {
-	return &model.InvalidError{Field: field, Err: model.ErrTooLarge,
-		Problem: fmt.Sprintf("expected at most %d %s, found %d", most, unit, found)}
 }

@@ -11,9 +11,11 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/base/disk"
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
+	"github.com/ledgerkv/ledgerkv/internal/node/bridge"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/node/transport"
+	"github.com/ledgerkv/ledgerkv/raft"
 )
 
 // Fault is a way in which the first node of a cluster stops applying entries.
@@ -68,7 +70,7 @@ func (c *Cluster) Repair() {
 
 // freeze blocks the state machine of the first node's store.
 func (c *Cluster) freeze() {
-	thaw, err := kvmachine.Freeze(c.t.Context(), kvmachine.Of(c.Store(0).Group()))
+	thaw, err := kvmachine.Freeze(c.t.Context(), kvmachine.Of(bridge.Group(c.Store(0).Group())))
 	require.NoError(c.t, err)
 	c.thaw.Store(&thaw)
 }
@@ -90,7 +92,7 @@ func (c *Cluster) blockWrites() {
 func (c *Cluster) remove() {
 	for _, g := range c.Host(1).Node().Groups() {
 		c.untilDone(func(ctx context.Context) error {
-			_, err := g.ChangeMembers(ctx, []node.MemberChange{{Kind: node.RemoveMember, ID: c.ID(0)}}, nil)
+			_, err := g.ChangeMembers(ctx, []raft.MemberChange{{Kind: raft.RemoveMember, ID: c.ID(0)}}, nil)
 			return err
 		})
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/client"
+	"github.com/ledgerkv/ledgerkv/internal/node/bridge"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
 	"github.com/ledgerkv/ledgerkv/kv/stream"
@@ -239,7 +240,7 @@ func TestAHungDiskMakesASoleVoterUnready(t *testing.T) {
 		ended := make(chan error, 1)
 		go func() { ended <- diskCalls["put"](t.Context(), c.Store(0)) }()
 		time.Sleep(65 * time.Second)
-		require.NoError(t, c.Store(0).Group().KeepingUp(), "its data is current, so watches go on")
+		require.NoError(t, bridge.Group(c.Store(0).Group()).KeepingUp(), "its data is current, so watches go on")
 		require.ErrorContains(t, c.Host(0).Ready(), "has stalled")
 		c.flushIn(0)
 		require.NoError(t, <-ended)

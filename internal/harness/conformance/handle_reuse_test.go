@@ -16,6 +16,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/internal/base/clock"
+	"github.com/ledgerkv/ledgerkv/internal/node/bridge"
 	"github.com/ledgerkv/ledgerkv/internal/store/clusterinfo"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
@@ -42,16 +43,16 @@ func (o hastyOwner) CreateGroup(ctx context.Context, g kv.NewGroup) (kv.GroupInf
 	for _, id := range g.Nodes {
 		definition.Nodes = append(definition.Nodes, kv.NodeID(id))
 	}
-	pending, err := o.Node().Internal().CreateGroup(definition)
+	pending, err := bridge.Node(o.Node()).Harness().CreateGroup(definition)
 	if err != nil {
 		return kv.GroupInfo{}, err
 	}
 	out, err := pending.Wait(ctx)
 	if err == nil {
-		err = o.Node().Internal().Finder.CatchUp(ctx)
+		err = bridge.Node(o.Node()).Finder.CatchUp(ctx)
 	}
 	isStarting := func(g node.ClusterGroup) bool { return g.Starting }
-	for err == nil && slices.ContainsFunc(o.Node().Internal().Finder.Named(g.Name), isStarting) {
+	for err == nil && slices.ContainsFunc(bridge.Node(o.Node()).Finder.Named(g.Name), isStarting) {
 		err = clock.Sleep(ctx, 10*time.Millisecond)
 	}
 	refusal, _ := out.Result.Data.(error)

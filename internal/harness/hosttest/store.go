@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/clock"
+	"github.com/ledgerkv/ledgerkv/internal/node/bridge"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -26,7 +27,7 @@ func Put(t *testing.T, s *kv.Store, key string) kv.Revision {
 // LeaseTTL returns the TTL with which a lease was granted, or 0 if this replica has no such lease. It blocks only
 // while the machine is unloaded.
 func LeaseTTL(group *node.Group, id kv.LeaseID) time.Duration {
-	l, _ := kvmachine.CurrentLease(context.Background(), kvmachine.Group{Group: group}, id)
+	l, _ := kvmachine.CurrentLease(context.Background(), kvmachine.Group{Group: bridge.Group(group)}, id)
 	return l.TTL
 }
 
@@ -46,7 +47,7 @@ func ReadAll(t *testing.T, s *kv.Store, name string) []kv.Message {
 
 // TimesMoved returns how often a stream's messages were moved in the log.
 func TimesMoved(t *testing.T, s *kv.Store, name string) uint64 {
-	view, err := kvmachine.Stream(kvmachine.Of(s.Group()), name)
+	view, err := kvmachine.Stream(kvmachine.Of(bridge.Group(s.Group())), name)
 	require.NoError(t, err)
 	return view.Moves
 }

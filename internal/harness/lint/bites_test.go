@@ -75,16 +75,6 @@ again:
 		"raft/core.go":   "package raft\nvar _ = a && b || c\n",
 		"raft/new.go":    "package raft\nvar _ = a && b || c\n",
 	}, []string{"raft/new.go:2:"}},
-	{"Families", "files without a family, and prefixes without a file", map[string]string{
-		"node/doc.go":         "package node\n\n//\towner: owner reads gone\n//\t  State: stray\n//\tjoin: join\n",
-		"node/owner.go":       "package node\n",
-		"node/reads_queue.go": "package node\n",
-		"node/join.go":        "package node\n",
-		"node/joiner.go":      "package node\n",
-		"node/stray.go":       "package node\n",
-		"node/other_test.go":  "package node\n",
-		"node/transport/a.go": "package transport\n",
-	}, []string{"node/joiner.go: belongs to no family", "node/stray.go: belongs", "node/doc.go: lists gone"}},
 	{"Exposed", "internal types in the API", map[string]string{
 		"kv/a.go": `package kv
 import "m.org/m/internal/base/fs"
@@ -149,6 +139,13 @@ func (*t) Method(fs.FS) {}
 		"node/a.go:2: imports statemachine/btree, but the core does not depend",
 		"node/a.go:3: imports kv/model, but the core does not depend",
 		"raft/a.go:2: imports internal/base/fs, but raft depends on no other package",
+	}},
+	{"ForbiddenImports", "the layers of the node", map[string]string{
+		"internal/node/links/a.go":   imports("links", "internal/node/process", "internal/node/syncer"),
+		"internal/node/replica/a.go": imports("replica", "internal/node/links", "internal/node/controller"),
+	}, []string{
+		"internal/node/links/a.go:3: imports internal/node/syncer, but the packages of the node depend only on lower",
+		"internal/node/replica/a.go:3: imports internal/node/controller, but the packages of the node",
 	}},
 	{"ForbiddenImports", "the folders of internal", map[string]string{
 		"internal/api/x/a.go":     imports("x", "node"),

@@ -13,6 +13,8 @@ var (
 	store   = []string{"internal/store", "internal/offline", "kv/internal/commitlog", "kv/internal/leaderwait"}
 	remote  = []string{"internal/api", "internal/table", "client", "kv/model", "kv/coord", "kv/mirror", "kv/stream",
 		"kv/table", "kv/txn"}
+	// nodes are the public package node, with its subpackages, and the packages behind it.
+	nodes = []string{"node", "internal/node"}
 	// decoding is the one library that the core links: package secure reads text files.
 	decoding = []string{"golang.org/x/text/encoding/unicode", "golang.org/x/text/transform"}
 	programs = []string{"cmd", "examples", "bench", "internal/bench", "internal/benchclient"}
@@ -27,7 +29,7 @@ func linkRule(from, to string) string {
 		return "only tests, test kits and benchmarks use the harness, the kits and test libraries"
 	case !within(from, programs...) && within(to, programs...):
 		return "the library does not depend on programs"
-	case within(to, decoding...) && within(from, "secure", "node", "kv/fsm"):
+	case within(to, decoding...) && (within(from, nodes...) || within(from, "secure", "kv/fsm")):
 		return ""
 	case (isCore(from) || within(from, "kv/model", "kv/fsm")) && isThirdParty(to):
 		return "the core is free of third-party code"
@@ -36,7 +38,7 @@ func linkRule(from, to string) string {
 	case within(from, "internal/base") && !within(to, "internal/base", "vfs") && !isThirdParty(to):
 		return "internal/base depends on no other layer"
 	case within(from, "internal/cluster") &&
-		within(to, "node", "internal/offline", "internal/api", "internal/table", "kv"):
+		within(to, "node", "internal/node", "internal/offline", "internal/api", "internal/table", "kv"):
 		return "internal/cluster is below the node"
 	case within(from, store...) && (to == "kv" || within(to, "internal/serve")):
 		return "internal/store and internal/offline are below kv and the request path"
@@ -46,9 +48,11 @@ func linkRule(from, to string) string {
 		return "internal/host is above the node and the store"
 	case isCore(from) && !isCore(to) && !within(to, "internal"):
 		return "the core does not depend on the engines or the store"
-	case within(from, storage...) && within(to, "node", "kv", "client"):
+	case from != to && nodeLayer(from) >= 0 && nodeLayer(to) >= nodeLayer(from):
+		return "the packages of the node depend only on lower layers"
+	case within(from, storage...) && within(to, "node", "internal/node", "kv", "client"):
 		return "storage does not depend on the node or the store"
-	case within(from, remote...) && (within(to, "node") || within(to, engines...)):
+	case within(from, remote...) && (within(to, nodes...) || within(to, engines...)):
 		return "a client links no node and no engine"
 	}
 	return ""
@@ -66,7 +70,7 @@ func importRule(from, to string) string {
 }
 
 func isCore(dir string) bool {
-	return (within(dir, "raft", "node") || within(dir, storage...)) && !within(dir, engines...)
+	return (within(dir, "raft") || within(dir, nodes...) || within(dir, storage...)) && !within(dir, engines...)
 }
 
 // isKit reports whether one of our packages is a test kit, such as kv/kvtest.
@@ -86,4 +90,16 @@ func within(p string, prefixes ...string) bool {
 		rest, ok := strings.CutPrefix(p, prefix)
 		return ok && (rest == "" || rest[0] == '/')
 	})
+}
+
+// nodeLayers are the packages below internal/node, lowest first. Those of one layer don't depend on each other.
+var nodeLayers = [][]string{
+	{"loop", "config"}, {"roster", "runs"}, {"process"}, {"request", "links", "syncer", "scrubber"}, {"replica"},
+	{"admission"}, {"controller"}, {"joining"}, {"instance"}, {"bridge"},
+}
+
+// nodeLayer returns the position of a package in nodeLayers, or -1.
+func nodeLayer(dir string) int {
+	name, ok := strings.CutPrefix(dir, "internal/node/")
+	return slices.IndexFunc(nodeLayers, func(layer []string) bool { return ok && slices.Contains(layer, name) })
 }

@@ -62,7 +62,6 @@ var rules = map[string]func(*lint.Tree) ([]lint.Finding, error){
 	"Conditions":       func(t *lint.Tree) ([]lint.Finding, error) { return t.Conditions(), nil },
 	"Names":            func(t *lint.Tree) ([]lint.Finding, error) { return t.Names(), nil },
 	"Exposed":          func(t *lint.Tree) ([]lint.Finding, error) { return t.Exposed(), nil },
-	"Families":         func(t *lint.Tree) ([]lint.Finding, error) { return t.Families(), nil },
 	"PageNames":        (*lint.Tree).PageNames,
 	"Sections":         (*lint.Tree).Sections,
 	"Snippets":         (*lint.Tree).Snippets,

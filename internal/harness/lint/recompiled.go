@@ -15,6 +15,12 @@ var mayRecompile = map[string][]string{
 
 	"internal/host/archiver": {"kv/kvtest"},            // The last backup can be tested only in a cluster.
 	"internal/host/engines":  {"kv/kvtest", "kv/undo"}, // The tests of checkpoints need export_test.go.
+
+	// These parts of a node work only in a whole one.
+	"internal/node/admission":  {"internal/node/clustertest"},
+	"internal/node/controller": {"internal/node/clustertest"},
+	"internal/node/joining":    {"internal/node/clustertest"},
+	"internal/node/replica":    {"internal/node/clustertest"},
 }
 
 // Recompiled finds tests that make Go compile other packages a second time. In-package tests turn a

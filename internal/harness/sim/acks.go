@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/ledgerkv/ledgerkv/internal/node/replica"
+	"github.com/ledgerkv/ledgerkv/internal/node/request"
 	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/raft"
@@ -21,14 +23,14 @@ type batchRequest struct {
 	host    *host
 	life    int
 	ops     []operation
-	receipt node.Receipt
+	receipt request.Receipt
 }
 
 // batch asks a node to append a batch.
 func (c *client) batch(l *host) {
 	w := c.world
 	b := &batchRequest{host: l, life: l.life}
-	o := node.AppendOptions{Ack: c.drawAck(), Forward: c.random.IntN(2) == 0, Async: true}
+	o := replica.AppendOptions{Ack: c.drawAck(), Forward: c.random.IntN(2) == 0, Async: true}
 	var bodies [][]byte
 	for range 1 + c.random.IntN(6) {
 		op := c.append()

@@ -130,7 +130,7 @@ func (o *operation) advanceAuthorization(l *host, w *wait) (reply, bool) {
 			}
 			if reach {
 				var err error
-				if w.pending, err = l.groups[kvAt].Internal().SubmitRead(); err != nil {
+				if w.pending, err = l.groups[kvAt].SubmitRead(); err != nil {
 					return accessUnknown(err), true
 				}
 				l.world.coverage.add(newestRightsAsked)

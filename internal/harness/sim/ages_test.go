@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
+	"github.com/ledgerkv/ledgerkv/internal/node/replica"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
@@ -73,7 +74,7 @@ func (m *members) appendTimed() timedEntry {
 	m.until("a leader", func() bool { return m.Leader(logGroup) != nil })
 	e := timedEntry{at: m.Now()}
 	g := m.Leader(logGroup).node.Group(logGroup)
-	started, err := g.Append(m.t.Context(), node.AppendOptions{Async: true}, []byte("entry"))
+	started, err := g.Append(m.t.Context(), replica.AppendOptions{Async: true}, []byte("entry"))
 	require.NoError(m.t, err)
 	m.until("an acknowledgement", func() bool {
 		result, known, err := started.Pending.Poll()

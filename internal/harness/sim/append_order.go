@@ -5,6 +5,9 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/ledgerkv/ledgerkv/internal/node/config"
+	"github.com/ledgerkv/ledgerkv/internal/node/replica"
+	"github.com/ledgerkv/ledgerkv/internal/node/request"
 	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/raft"
@@ -14,7 +17,7 @@ import (
 type appendRun struct {
 	node raft.NodeID
 	// sequence is nil if the run may have holes.
-	sequence *node.Sequence
+	sequence *replica.Sequence
 	// sums are the checksums of the bodies, in the order of the calls.
 	sums []uint64
 }
@@ -46,17 +49,17 @@ func (r *appendRun) check(indexOf map[uint64]raft.Index) error {
 
 // appender holds the runs of a host's current replica of the log.
 type appender struct {
-	group     *node.Group
+	group     *replica.Group
 	all       *appendRun
-	sequences map[node.AppendOptions]*appendRun
+	sequences map[replica.AppendOptions]*appendRun
 }
 
 // appendInOrder appends to the log, and records the order. An odd number of bodies continues a sequence.
-func (l *host) appendInOrder(o node.AppendOptions, bodies [][]byte) (node.Receipt, error) {
+func (l *host) appendInOrder(o replica.AppendOptions, bodies [][]byte) (request.Receipt, error) {
 	a := &l.appender
 	g := l.groups[logAt]
 	if a.group != g {
-		*a = appender{group: g, all: l.newAppendRun(nil), sequences: map[node.AppendOptions]*appendRun{}}
+		*a = appender{group: g, all: l.newAppendRun(nil), sequences: map[replica.AppendOptions]*appendRun{}}
 	}
 	if l.leaderChecksOrder() {
 		a.all.add(bodies...)
@@ -84,10 +87,10 @@ func (l *host) leaderChecksOrder() bool {
 		return false
 	}
 	x := l.world.hosts[l.world.number(leader)]
-	return x.up() && x.node.Format() == node.HighestFormat
+	return x.up() && x.node.Format() == config.HighestFormat
 }
 
-func (l *host) newAppendRun(s *node.Sequence) *appendRun {
+func (l *host) newAppendRun(s *replica.Sequence) *appendRun {
 	run := &appendRun{node: l.id, sequence: s}
 	l.world.laws.appendRuns = append(l.world.laws.appendRuns, run)
 	return run

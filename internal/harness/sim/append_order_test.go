@@ -9,6 +9,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
+	"github.com/ledgerkv/ledgerkv/internal/node/config"
+	"github.com/ledgerkv/ledgerkv/internal/node/replica"
+	"github.com/ledgerkv/ledgerkv/internal/node/request"
 	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/node/transport"
@@ -22,15 +25,15 @@ type pipelines struct {
 	random           *rand.Rand
 	plain, sequences [3]*appendRun
 	runs             []*appendRun
-	pending          map[uint64]*node.Pending // by the body's checksum
+	pending          map[uint64]*request.Pending // by the body's checksum
 }
 
 func TestAppendsKeepTheirOrderUnderFaults(t *testing.T) {
 	for seed := uint64(1); seed <= tier.Pick[uint64](4, 30); seed++ {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
-			groups := []node.GroupOptions{{ID: 1, Name: "log", SegmentSize: 1 << 18}}
+			groups := []config.GroupOptions{{ID: 1, Name: "log", SegmentSize: 1 << 18}}
 			p := &pipelines{Cluster: NewCluster(Options{Seed: seed, Groups: groups}), t: t,
-				random: rand.New(rand.NewPCG(seed, 2)), pending: map[uint64]*node.Pending{}}
+				random: rand.New(rand.NewPCG(seed, 2)), pending: map[uint64]*request.Pending{}}
 			for i, s := range p.servers {
 				require.NoError(t, s.Start())
 				p.plain[i] = p.newRun(s, nil)
@@ -50,7 +53,7 @@ func TestAppendsKeepTheirOrderUnderFaults(t *testing.T) {
 	}
 }
 
-func (p *pipelines) newRun(s *Server, sequence *node.Sequence) *appendRun {
+func (p *pipelines) newRun(s *Server, sequence *replica.Sequence) *appendRun {
 	run := &appendRun{node: s.id, sequence: sequence}
 	p.runs = append(p.runs, run)
 	return run
@@ -83,7 +86,7 @@ func (p *pipelines) fault() {
 	case n < 5:
 		p.network.Reset(other.id, leader.id, transport.Bulk)
 	case n < 9:
-		require.NoError(p.t, leader.node.Group("log").Internal().StartTransfer(other.id))
+		require.NoError(p.t, leader.node.Group("log").StartTransfer(other.id))
 	default:
 		p.reelect(leader, other)
 	}
@@ -99,7 +102,7 @@ func (p *pipelines) reelect(leader, follower *Server) {
 		p.appendEverywhere()
 		p.pass(20 * time.Millisecond)
 		if current := p.Leader("log"); current != nil {
-			require.NoError(p.t, current.node.Group("log").Internal().StartTransfer(next.id))
+			require.NoError(p.t, current.node.Group("log").StartTransfer(next.id))
 		}
 		p.pass(100 * time.Millisecond)
 	}
@@ -110,7 +113,7 @@ func (p *pipelines) reelect(leader, follower *Server) {
 func (p *pipelines) appendEverywhere() {
 	for i, s := range p.servers {
 		g := s.node.Group("log")
-		o := node.AppendOptions{Ack: node.Ack(p.random.IntN(3)), Forward: true, Async: true}
+		o := replica.AppendOptions{Ack: node.Ack(p.random.IntN(3)), Forward: true, Async: true}
 		body := fmt.Append(nil, len(p.pending))
 		receipt, _ := g.Append(p.t.Context(), o, body) // check expects that a refused body is not in the log
 		p.record(p.plain[i], body, receipt)
@@ -127,7 +130,7 @@ func (p *pipelines) appendEverywhere() {
 	}
 }
 
-func (p *pipelines) record(run *appendRun, body []byte, receipt node.Receipt) {
+func (p *pipelines) record(run *appendRun, body []byte, receipt request.Receipt) {
 	run.add(body)
 	p.pending[ledger.BodyChecksum(body)] = receipt.Pending
 }

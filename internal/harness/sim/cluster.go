@@ -10,6 +10,9 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/base/disk"
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
 	"github.com/ledgerkv/ledgerkv/internal/harness/manualnet"
+	"github.com/ledgerkv/ledgerkv/internal/node/config"
+	"github.com/ledgerkv/ledgerkv/internal/node/instance"
+	"github.com/ledgerkv/ledgerkv/internal/node/loop"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/node/transport"
 	"github.com/ledgerkv/ledgerkv/raft"
@@ -24,7 +27,7 @@ type Options struct {
 	// Nodes is the number of nodes; default 3.
 	Nodes int
 	// Groups are opened on every node; Factory is filled in by Machines.
-	Groups []node.GroupOptions
+	Groups []config.GroupOptions
 	// Machines returns a node's state machine factory for a group; nil, or a nil result, for a
 	// log-only group. It is called once for each node and group, so that its result can outlive the
 	// node's crashes, as a disk does. crashed is called at each power cut.
@@ -80,9 +83,9 @@ type Server struct {
 	number  int
 	id      raft.NodeID
 	disk    *disk.Disk
-	node    *node.Node // nil while it is down
+	node    *instance.Node // nil while it is down
 	// repairing is a node that repairs a group before it can open it. It counts as down.
-	repairing *node.Node
+	repairing *instance.Node
 	transport transport.Transport
 	machines  map[raft.GroupID]machines
 	boots     uint64
@@ -196,7 +199,7 @@ func (c *Cluster) Now() time.Duration { return c.clock.now }
 func (s *Server) ID() raft.NodeID { return s.id }
 
 // Node is the running node, or nil.
-func (s *Server) Node() *node.Node { return s.node }
+func (s *Server) Node() *instance.Node { return s.node }
 
 // Disk returns the server's disk. Each power cut replaces it with a new value.
 func (s *Server) Disk() *disk.Disk { return s.disk }
@@ -220,7 +223,7 @@ func (s *Server) Start() error {
 			announce(group, name, r)
 		}
 	}
-	n, err := node.Open(node.Options{
+	n, err := instance.Open(config.Options{
 		Dir: "data", ID: s.id.Name(), Peers: peers, Transport: t, FS: c.opts.FS(s.disk),
 		Clock: c.opts.Clock(s.number), Owners: 1, Manual: true, Join: s.joins,
 		Logger: c.opts.Logger.With("node", s.ID()), Hooks: hooks, Format: s.format,
@@ -273,7 +276,7 @@ func (s *Server) roleChanged(group node.GroupID, _ string, r node.RoleState) {
 	c.leaders[b] = s.ID()
 }
 
-func (s *Server) openGroups(n *node.Node) error {
+func (s *Server) openGroups(n *instance.Node) error {
 	for _, g := range s.cluster.opts.Groups {
 		g.Factory = s.machines[g.ID].factory
 		if _, err := n.OpenGroup(g); err != nil {
@@ -343,13 +346,13 @@ func (c *Cluster) Step() {
 	c.cutCrashedDisks()
 }
 
-func (c *Cluster) ready() []*node.Loop {
-	var ready []*node.Loop
+func (c *Cluster) ready() []*loop.Loop {
+	var ready []*loop.Loop
 	for _, s := range c.servers {
 		if s.node == nil {
 			continue
 		}
-		for _, l := range s.node.Internal().Loops() {
+		for _, l := range s.node.Harness().Loops() {
 			if l.Ready() && !(s == c.stalled && l.Name() == "syncer") && !(s == c.stuck && l.Name() == "applier") {
 				ready = append(ready, l)
 			}
@@ -365,9 +368,9 @@ func (c *Cluster) advanceToTick() {
 	c.network.Dial()
 	for _, s := range c.servers {
 		if s.node != nil {
-			s.node.Internal().Tick()
+			s.node.Harness().Tick()
 			if c.clock.now/tick%joinTicks == 0 {
-				s.node.Internal().JoinRound()
+				s.node.Harness().JoinRound()
 			}
 		}
 	}

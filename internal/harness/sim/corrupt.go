@@ -337,9 +337,9 @@ func (l *host) checkCommittedRestored() {
 // only nodes with both groups, so just the loops of the repair run, and the node is restarted then.
 func (l *host) continueRepair() {
 	w, n := l.world, l.repairing
-	n.Internal().Tick()
+	n.Harness().Tick()
 	for range 8 {
-		for _, x := range n.Internal().Loops() {
+		for _, x := range n.Harness().Loops() {
 			if kind := kindOf(x); x.Ready() && x.Name() != "scrubber" && kind >= snapshotsLoop && !l.disk.Crashed() {
 				x.Turn()
 			}

@@ -163,7 +163,7 @@ func (w *World) runStep(i int, what scriptStep) {
 	switch what {
 	case preferLeader:
 		if l := w.leaderOf(p.group); l != nil {
-			_ = l.groups[p.group].Internal().StartTransfer(p.leader.id) // a script against a non-leader does nothing
+			_ = l.groups[p.group].StartTransfer(p.leader.id) // a script against a non-leader does nothing
 		}
 	case cutRival:
 		put(&p.cut, way{a, b}, CutOneWay)
@@ -183,7 +183,7 @@ func (w *World) runStep(i int, what scriptStep) {
 		w.scheduleStep(p, w.Now()+p.heldFor, releaseHeld)
 	case handOver:
 		if g := p.leader.groups[p.group]; p.leader.up() && g.Role().Role == raft.Leader &&
-			g.Internal().StartTransfer(p.rival.id) == nil {
+			g.StartTransfer(p.rival.id) == nil {
 			w.coverage.add(handOverInAScript)
 		}
 	case askToRead:

@@ -212,7 +212,7 @@ func (w *World) applyNodeFault(f *Fault, c *faultTargets, r *rand.Rand) bool {
 		if _, leased := g.LeaseRead(); leased {
 			w.coverage.add(handOverUnderLease)
 		}
-		return g.Role().Role == raft.Leader && g.Internal().StartTransfer(w.hosts[r.IntN(len(w.hosts))].id) == nil
+		return g.Role().Role == raft.Leader && g.StartTransfer(w.hosts[r.IntN(len(w.hosts))].id) == nil
 	default:
 		return w.applyDiskFault(f, c, r)
 	}

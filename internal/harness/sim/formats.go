@@ -9,8 +9,11 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
+	"github.com/ledgerkv/ledgerkv/internal/node/replica"
+	"github.com/ledgerkv/ledgerkv/internal/node/request"
 	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/node"
+	"github.com/ledgerkv/ledgerkv/node/model"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
@@ -34,7 +37,7 @@ type formatRequest struct {
 	// follower needs a snapshot.
 	feed time.Duration
 	done bool
-	outstanding[*node.Pending, node.Proposed]
+	outstanding[*request.Pending, node.Proposed]
 }
 
 // cutOff selects the node to isolate while a format is raised.
@@ -109,7 +112,7 @@ func (w *World) pollFormatRequest(i int) {
 }
 
 func (x *formatRequest) submit(leader *host) {
-	if p, err := leader.groups[x.at].Internal().SubmitFormat(x.format); err == nil {
+	if p, err := leader.groups[x.at].SubmitFormat(x.format); err == nil {
 		x.pending, x.of, x.life = p, leader, leader.life
 	}
 }
@@ -161,7 +164,7 @@ func (w *World) raised(x *formatRequest) bool {
 	}
 	var refused *node.FormatRefusedError
 	if errors.As(err, &refused) &&
-		slices.ContainsFunc(refused.Laggards, func(l node.Laggard) bool { return l.Knows > 0 }) {
+		slices.ContainsFunc(refused.Laggards, func(l model.Laggard) bool { return l.Knows > 0 }) {
 		w.coverage.add(formatRefused)
 	}
 	if err == nil && !x.of.lost && w.laws.formatAt(x.at, raft.Index(len(w.laws.committed[x.at]))) < x.format {
@@ -175,7 +178,7 @@ func (w *World) raised(x *formatRequest) bool {
 // binary has to refuse the log, and the newer one must then continue as if nothing had happened.
 func (w *World) tryOlder(l *host, away time.Duration) bool {
 	older := l.knows - 1
-	behind := slices.ContainsFunc(l.groups[:], func(g *node.Group) bool {
+	behind := slices.ContainsFunc(l.groups[:], func(g *replica.Group) bool {
 		return g.Ledger().FormatAt(g.Synced()) > older
 	})
 	if older < ledger.FormatInitial || !behind || !l.isHealthy() || l.rotten ||

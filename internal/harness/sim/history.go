@@ -26,7 +26,7 @@ func (p *Plan) drawHistory(r *rand.Rand) {
 // boundHistory gives the store its maintainer, which compacts its history as the plan says, runs the lease
 // clock and maintains its streams.
 func (l *host) boundHistory() {
-	l.node.Internal().Witness.NoteArchive(l.world.Plan.CleanupAge)
+	l.node.Witness.NoteArchive(l.world.Plan.CleanupAge)
 	keep := l.world.Plan.History
 	if keep == 0 {
 		if !l.world.Plan.Leases && l.world.streams == nil {

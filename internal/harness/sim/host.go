@@ -8,6 +8,10 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/base/disk"
 	"github.com/ledgerkv/ledgerkv/internal/base/fs/journal"
+	"github.com/ledgerkv/ledgerkv/internal/node/config"
+	"github.com/ledgerkv/ledgerkv/internal/node/instance"
+	"github.com/ledgerkv/ledgerkv/internal/node/loop"
+	"github.com/ledgerkv/ledgerkv/internal/node/replica"
 	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/raft"
@@ -39,7 +43,7 @@ func (k loopKind) usesDisk() bool {
 	return k == syncerLoop || k == provisionerLoop || k == snapshotsLoop || k == catalogLoop
 }
 
-func kindOf(l *node.Loop) loopKind {
+func kindOf(l *loop.Loop) loopKind {
 	switch name := l.Name(); {
 	case strings.HasPrefix(name, "owner"):
 		return ownerLoop
@@ -74,7 +78,7 @@ type host struct {
 
 	// The fields below describe the running node, and are reset when it starts.
 	loops  []*hostLoop
-	groups [groupCount]*node.Group
+	groups [groupCount]*replica.Group
 	seen   [groupCount]progress
 	// busy is set during a turn of a loop that writes files.
 	busy bool
@@ -160,7 +164,7 @@ type host struct {
 
 // hostLoop is a loop of a running node.
 type hostLoop struct {
-	*node.Loop
+	*loop.Loop
 	kind loopKind
 	// held is the time until which the loop does not run, as if its goroutine were descheduled or
 	// waiting for the disk.
@@ -193,7 +197,7 @@ func (l *host) up() bool { return l.node != nil }
 func (l *host) attach() {
 	l.loops, l.directory = nil, l.node.Directory()
 	l.relist()
-	l.groups = [groupCount]*node.Group{l.node.Group(kvGroup), l.node.Group(logGroup)}
+	l.groups = [groupCount]*replica.Group{l.node.Group(kvGroup), l.node.Group(logGroup)}
 	l.seen, l.knows = [groupCount]progress{}, l.format
 	l.caughtUp = false
 	l.busy, l.asked, l.ran, l.heard, l.leaderships = false, false, false, nil, [groupCount]leadership{}
@@ -204,7 +208,7 @@ func (l *host) attach() {
 // relist updates the list of loops, because those of links come and go.
 func (l *host) relist() {
 	var next []*hostLoop
-	for _, x := range l.node.Internal().Loops() {
+	for _, x := range l.node.Harness().Loops() {
 		at := slices.IndexFunc(l.loops, func(y *hostLoop) bool { return y.Loop == x })
 		if at >= 0 {
 			next = append(next, l.loops[at])
@@ -350,7 +354,7 @@ func (l *host) probe() {
 
 // createDirectory creates a node directory without groups on the host's disk.
 func (l *host) createDirectory() error {
-	n, err := node.Open(node.Options{
+	n, err := instance.Open(config.Options{
 		Dir:       "data",
 		ID:        l.id,
 		Join:      true,
@@ -437,7 +441,7 @@ func (l *host) before(op disk.Op) error {
 }
 
 // woken reports whether a loop of the host may have been woken.
-func (l *host) woken() bool { return l.up() && l.node.Internal().Woken() > 0 }
+func (l *host) woken() bool { return l.up() && l.node.Harness().Woken() > 0 }
 
 // letIn reports whether a node that must be kept out was accepted as a member: as a founder, or by
 // a leader that sent it entries.
@@ -445,5 +449,5 @@ func (l *host) letIn() bool {
 	if !l.joins && l.node.Admitted() {
 		return true
 	}
-	return slices.ContainsFunc(l.groups[:], func(g *node.Group) bool { return g.Ledger().Last().Index > 0 })
+	return slices.ContainsFunc(l.groups[:], func(g *replica.Group) bool { return g.Ledger().Last().Index > 0 })
 }

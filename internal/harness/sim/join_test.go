@@ -12,6 +12,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
+	"github.com/ledgerkv/ledgerkv/internal/node/config"
+	"github.com/ledgerkv/ledgerkv/internal/node/replica"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
@@ -81,7 +83,7 @@ type joinRun struct {
 	partitioned       bool
 	// Each forwarded change sets a new priority. pending has those without an outcome.
 	priority uint16
-	pending  map[uint16]*node.PendingChange
+	pending  map[uint16]*replica.PendingChange
 	refused  map[uint16]error
 	appended map[uint16]bool
 }
@@ -124,7 +126,7 @@ func (r *joinRun) check() {
 	}
 }
 
-func (r *joinRun) checkReplica(g *node.Group) {
+func (r *joinRun) checkReplica(g *replica.Group) {
 	active := g.Members()
 	if len(active.Configuration.Members) == 0 {
 		return
@@ -144,7 +146,7 @@ func (r *joinRun) forward(s *Server) {
 	change := raft.MemberChange{Kind: raft.SetPriority, ID: "n1", Priority: r.priority}
 	g := s.node.Group(logGroup)
 	seen := g.Members().ID // so that a late request can't lower the priority
-	if p, err := g.Internal().SubmitChangeAnywhere([]raft.MemberChange{change}, &seen); err == nil {
+	if p, err := g.SubmitChangeAnywhere([]raft.MemberChange{change}, &seen); err == nil {
 		r.pending[r.priority] = p
 	}
 }
@@ -187,7 +189,7 @@ func (r *joinRun) restartAll(spared *Server) {
 func TestNodesJoinUnderFaults(t *testing.T) {
 	for seed := uint64(1); seed <= *joinSeeds; seed++ {
 		r := &joinRun{members: openCluster(t, seed), random: rand.New(rand.NewPCG(seed, 7)),
-			replaced: map[string]bool{}, pending: map[uint16]*node.PendingChange{}, refused: map[uint16]error{},
+			replaced: map[string]bool{}, pending: map[uint16]*replica.PendingChange{}, refused: map[uint16]error{},
 			appended: map[uint16]bool{}}
 		r.old = r.servers[1]
 		r.write(r.random.IntN(80)) // with many, the new nodes need a snapshot
@@ -216,7 +218,7 @@ func TestNodesJoinUnderFaults(t *testing.T) {
 		for _, g := range joiners[1].node.Groups() {
 			require.Equal(t, []raft.NodeID{"n1", "n3", "n4", "n5"}, g.Members().Configuration.Voters(), "seed %d", seed)
 		}
-		require.EqualValues(t, node.HighestFormat, joiners[1].node.Group(kvGroup).Format(), "seed %d", seed)
+		require.EqualValues(t, config.HighestFormat, joiners[1].node.Group(kvGroup).Format(), "seed %d", seed)
 		for priority, err := range r.refused {
 			require.False(t, r.appended[priority], "seed %d: priority %d was set, and its caller told: %v", seed, priority, err)
 		}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/node/replica"
 	"github.com/ledgerkv/ledgerkv/node"
 )
 
@@ -25,7 +26,7 @@ func (l *host) checkLag() {
 		return
 	}
 	if w.refusals.lags == nil {
-		w.refusals.lags = map[*node.Group]lag{}
+		w.refusals.lags = map[*replica.Group]lag{}
 	}
 	for at, g := range l.groups {
 		leader := w.leader(w.founders(), at)

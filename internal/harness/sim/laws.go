@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/disk"
+	"github.com/ledgerkv/ledgerkv/internal/node/replica"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -128,7 +129,7 @@ func (k *laws) checkHost(l *host) {
 }
 
 // moved notes where a replica's log ends now, and counts truncations.
-func (k *laws) moved(l *host, g *node.Group, seen *ledger.Tip, tip ledger.Tip) {
+func (k *laws) moved(l *host, g *replica.Group, seen *ledger.Tip, tip ledger.Tip) {
 	old := *seen
 	*seen = tip
 	if old.ID.Index == 0 || (old.ID.Term == tip.ID.Term && old.ID.Index <= tip.ID.Index) ||

@@ -11,6 +11,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
+	"github.com/ledgerkv/ledgerkv/internal/node/config"
+	"github.com/ledgerkv/ledgerkv/internal/node/replica"
+	"github.com/ledgerkv/ledgerkv/internal/node/request"
 	"github.com/ledgerkv/ledgerkv/internal/store/image"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -58,7 +61,7 @@ func (m *members) write(n int) {
 	for end := m.acked + n; m.acked < end; {
 		key := []byte(fmt.Sprintf("key-%05d", m.acked))
 		body := kvmachine.AppendPut(nil, key, bytes.Repeat(key, 40))
-		p, err := m.leader().node.Group(kvGroup).Append(context.Background(), node.AppendOptions{Async: true}, body)
+		p, err := m.leader().node.Group(kvGroup).Append(context.Background(), replica.AppendOptions{Async: true}, body)
 		if err != nil {
 			m.Step()
 			continue
@@ -86,20 +89,20 @@ func (m *members) join() *Server {
 func (m *members) meet(s *Server) {
 	m.t.Helper()
 	leader := m.leader()
-	require.NoError(m.t, leader.node.Internal().StartInvite(s.ID(), s.Address()))
+	require.NoError(m.t, leader.node.Harness().StartInvite(s.ID(), s.Address()))
 	m.until("an answer to the invitation", func() bool {
 		if leader.node == nil {
 			return true
 		}
-		_, met := leader.node.Internal().Met(s.ID())
+		_, met := leader.node.Harness().Met(s.ID())
 		return met
 	})
 }
 
 // begin asks the leader for changes.
-func (m *members) begin(changes ...raft.MemberChange) *node.PendingChange {
+func (m *members) begin(changes ...raft.MemberChange) *replica.PendingChange {
 	m.t.Helper()
-	p, err := m.leader().node.Group(kvGroup).Internal().SubmitChange(changes, nil)
+	p, err := m.leader().node.Group(kvGroup).SubmitChange(changes, nil)
 	require.NoError(m.t, err)
 	return p
 }
@@ -176,7 +179,7 @@ func TestALearnerCatchesUpAndVotes(t *testing.T) {
 		}
 		m.write(5)
 		m.settled(m.servers...)
-		p, err := n4.node.Group(kvGroup).Internal().SubmitRead()
+		p, err := n4.node.Group(kvGroup).SubmitRead()
 		require.NoError(t, err)
 		m.until("a read", func() bool {
 			_, known, err := p.Poll()
@@ -223,13 +226,13 @@ func TestTheLeaderIsRemoved(t *testing.T) {
 			m.until("the leader of both groups", func() bool {
 				leader := m.Leader(group)
 				if leader != nil && leader != old {
-					require.NoError(t, leader.node.Group(group).Internal().StartTransfer(old.ID()))
+					require.NoError(t, leader.node.Group(group).StartTransfer(old.ID()))
 					end := m.Now() + time.Second
 					m.until("a transfer", func() bool { return m.Leader(group) == old || m.Now() > end })
 				}
 				return m.Leader(group) == old
 			})
-			p, err := old.node.Group(group).Internal().SubmitChange(
+			p, err := old.node.Group(group).SubmitChange(
 				[]raft.MemberChange{{Kind: raft.RemoveMember, ID: old.ID()}}, nil)
 			require.NoError(t, err)
 			m.until("the removal", func() bool {
@@ -247,8 +250,8 @@ func TestTheLeaderIsRemoved(t *testing.T) {
 		m.until("another leader", func() bool { return m.Leader(kvGroup) != nil && m.Leader(kvGroup) != old })
 		m.write(5)
 		m.settled(rest...)
-		fixed := len(rest[0].node.Internal().Loops())
-		m.until("the end of the links", func() bool { return len(rest[0].node.Internal().Loops()) < fixed || !linked(rest[0], old) })
+		fixed := len(rest[0].node.Harness().Loops())
+		m.until("the end of the links", func() bool { return len(rest[0].node.Harness().Loops()) < fixed || !linked(rest[0], old) })
 		require.True(t, linked(rest[0], rest[1]))
 		m.until("the end of its own links", func() bool { return !linked(old, rest[0]) && !linked(old, rest[1]) })
 	})
@@ -256,7 +259,7 @@ func TestTheLeaderIsRemoved(t *testing.T) {
 
 // linked reports whether a node has links to another.
 func linked(from, to *Server) bool {
-	for _, l := range from.node.Internal().Loops() {
+	for _, l := range from.node.Harness().Loops() {
 		if l.Name() == "control-"+string(to.ID()) {
 			return true
 		}
@@ -379,7 +382,7 @@ func TestAnImageBringsTheConfiguration(t *testing.T) {
 // A node that was unreachable while a format was raised learns of it from a snapshot or from the
 // log. A raise that an isolated leader has begun is undone.
 func TestAFormatIsUndoneAndCaughtUpWith(t *testing.T) {
-	const next uint32 = node.HighestFormat + 1
+	const next uint32 = config.HighestFormat + 1
 	changing(t, func(m *members) {
 		for _, s := range m.servers {
 			m.leader()
@@ -405,7 +408,7 @@ func TestAFormatIsUndoneAndCaughtUpWith(t *testing.T) {
 			if l == nil {
 				return false
 			}
-			_, _ = l.node.Group(kvGroup).Internal().SubmitFormat(next)
+			_, _ = l.node.Group(kvGroup).SubmitFormat(next)
 			return l.node.Group(kvGroup).Format() == next
 		})
 		m.write(60)
@@ -423,13 +426,13 @@ func TestAFormatIsUndoneAndCaughtUpWith(t *testing.T) {
 
 // appendFormatAlone makes an isolated leader append a Format entry. It returns that leader and the
 // pending request.
-func (m *members) appendFormatAlone(format uint32) (*Server, *node.Pending) {
+func (m *members) appendFormatAlone(format uint32) (*Server, *request.Pending) {
 	m.t.Helper()
 	for {
 		alone := m.leader()
 		m.silence(alone)
 		g := alone.node.Group(kvGroup)
-		p, err := g.Internal().SubmitFormat(format)
+		p, err := g.SubmitFormat(format)
 		require.NoError(m.t, err)
 		known := false
 		m.until("a Format entry, or a refusal", func() bool {
@@ -530,7 +533,7 @@ func TestALeaderThatAloneKnowsOfItsRemovalFinishesIt(t *testing.T) {
 			m.network.Cut(n4.ID(), x.ID())
 		}
 		group := n4.node.Group(kvGroup)
-		_, err := group.Internal().SubmitChange(
+		_, err := group.SubmitChange(
 			[]raft.MemberChange{{Kind: raft.RemoveMember, ID: "n4", Force: true}}, nil)
 		require.NoError(t, err)
 		m.until("its removal on its own disk", func() bool {
@@ -548,7 +551,7 @@ func TestALeaderThatAloneKnowsOfItsRemovalFinishesIt(t *testing.T) {
 func (m *members) lead(s *Server) {
 	m.t.Helper()
 	for m.leader() != s {
-		require.NoError(m.t, m.leader().node.Group(kvGroup).Internal().StartTransfer(s.ID()))
+		require.NoError(m.t, m.leader().node.Group(kvGroup).StartTransfer(s.ID()))
 		end := m.Now() + time.Second
 		m.until("a transfer", func() bool { return m.Leader(kvGroup) == s || m.Now() > end })
 	}

@@ -179,7 +179,7 @@ func (n *networkRun) transfer(r *rand.Rand) error {
 	from := n.leader(n.connected, at)
 	to := without(n.founders(), from)[r.IntN(n.Plan.Nodes-1)]
 	n.electionsUntil[raft.GroupID(at+1)] = forever
-	if err := from.groups[at].Internal().StartTransfer(to.id); err != nil {
+	if err := from.groups[at].StartTransfer(to.id); err != nil {
 		return err
 	}
 	if err := n.within(transferBound, 0, func() string {

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/node"
+	"github.com/ledgerkv/ledgerkv/internal/node/replica"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
@@ -24,7 +24,7 @@ type memberRequest struct {
 	force bool
 	// absent are the hosts that can't have passed the leader's check of the pending request.
 	absent absences
-	outstanding[*node.PendingChange, raft.ConfigurationEntry]
+	outstanding[*replica.PendingChange, raft.ConfigurationEntry]
 }
 
 const (
@@ -257,7 +257,7 @@ func (w *World) submitMemberRequest(x *memberRequest) {
 		seen = &inForce.ID
 	}
 	x.changes[0].Force = x.force
-	if p, err := g.Internal().SubmitChange(x.changes, seen); err == nil {
+	if p, err := g.SubmitChange(x.changes, seen); err == nil {
 		x.pending, x.of, x.life, x.absent = p, l, l.life, w.absentNow(x.at)
 		l.asked = true
 		for _, c := range x.changes {
@@ -280,8 +280,8 @@ func (w *World) invited(l *host, x *memberRequest) bool {
 		if n.boots == 0 {
 			w.join(n)
 		}
-		if _, met := l.node.Internal().Met(n.id); !met && n != l {
-			_ = l.node.Internal().StartInvite(n.id, n.Address()) // it is tried again
+		if _, met := l.node.Harness().Met(n.id); !met && n != l {
+			_ = l.node.Harness().StartInvite(n.id, n.Address()) // it is tried again
 			all = false
 		}
 	}

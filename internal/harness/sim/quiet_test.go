@@ -36,7 +36,7 @@ func TestAnIdleGroupIsSilent(t *testing.T) {
 		m.settled(m.servers...)
 		m.silent()
 		for _, s := range m.servers { // wherever the read is asked for
-			p, err := s.node.Group(kvGroup).Internal().SubmitRead()
+			p, err := s.node.Group(kvGroup).SubmitRead()
 			require.NoError(t, err)
 			m.until("a read", func() bool {
 				_, known, err := p.Poll()

@@ -10,6 +10,8 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc/retry"
 	"github.com/ledgerkv/ledgerkv/internal/harness/sim/check"
+	"github.com/ledgerkv/ledgerkv/internal/node/replica"
+	"github.com/ledgerkv/ledgerkv/internal/node/request"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/ledger"
@@ -149,7 +151,7 @@ type wait struct {
 	// err: there is nothing to wait for.
 	err error
 	// pending is a proposal or a read round.
-	pending *node.Pending
+	pending *request.Pending
 	// index has to be applied first. If again is set, the read level must then be checked again.
 	index raft.Index
 	again bool
@@ -193,7 +195,7 @@ func (o *operation) startExecution(l *host, w *wait) {
 		if w.admission != nil {
 			l.world.recordAuthor(o, w.admission)
 		}
-		how := node.AppendOptions{Ack: o.ack, Forward: o.anywhere, Async: true}
+		how := replica.AppendOptions{Ack: o.ack, Forward: o.anywhere, Async: true}
 		receipt, err := g.Append(context.Background(), how, body)
 		w.pending, w.err = receipt.Pending, err
 		if !o.anywhere {
@@ -206,13 +208,13 @@ func (o *operation) startExecution(l *host, w *wait) {
 		o.waitForReadLevel(l, w)
 	case o.entry > g.Committed():
 		if w.err = l.leading(g); w.err == nil {
-			w.pending, w.err = g.Internal().SubmitRead()
+			w.pending, w.err = g.SubmitRead()
 		}
 	}
 }
 
 // leading returns a NotLeaderError unless the host leads g.
-func (l *host) leading(g *node.Group) error {
+func (l *host) leading(g *replica.Group) error {
 	if r := g.Role(); r.Leader != l.id {
 		return &raft.NotLeaderError{Leader: r.Leader}
 	}
@@ -233,7 +235,7 @@ func (o *operation) waitForReadLevel(l *host, w *wait) {
 	d := kvmachine.DemandOf(g, o.level)
 	switch {
 	case d.Round:
-		if w.pending, w.err = g.Internal().SubmitRead(); w.err == nil && g.Role().Role != raft.Leader {
+		if w.pending, w.err = g.SubmitRead(); w.err == nil && g.Role().Role != raft.Leader {
 			reach.add(followerAsked)
 		}
 		return
@@ -327,7 +329,7 @@ func (o *operation) serveRead(l *host) reply {
 }
 
 // replayed is Group.WaitReplayed without the wait.
-func replayed(g *node.Group) bool {
+func replayed(g *replica.Group) bool {
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
 	return g.WaitReplayed(ctx) == nil

@@ -19,10 +19,16 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/base/disk"
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
 	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
+	"github.com/ledgerkv/ledgerkv/internal/node/config"
+	"github.com/ledgerkv/ledgerkv/internal/node/controller"
+	"github.com/ledgerkv/ledgerkv/internal/node/instance"
+	"github.com/ledgerkv/ledgerkv/internal/node/replica"
+	"github.com/ledgerkv/ledgerkv/internal/node/request"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/node"
+	nodemodel "github.com/ledgerkv/ledgerkv/node/model"
 	"github.com/ledgerkv/ledgerkv/raft"
 	"github.com/ledgerkv/ledgerkv/snapshot"
 	"github.com/ledgerkv/ledgerkv/statemachine"
@@ -71,7 +77,7 @@ func newDisaster(t *testing.T, seed uint64) *disaster {
 }
 
 // submit sends a new write to a group's leader.
-func (d *disaster) submit(group string) (ackedWrite, *node.Pending) {
+func (d *disaster) submit(group string) (ackedWrite, *request.Pending) {
 	d.until("a leader", func() bool { return d.Leader(group) != nil })
 	d.sent++
 	w := ackedWrite{group: group, key: fmt.Appendf(nil, "key-%05d", d.sent)}
@@ -80,7 +86,7 @@ func (d *disaster) submit(group string) (ackedWrite, *node.Pending) {
 	if group == kvGroup {
 		body = kvmachine.AppendPut(nil, w.key, w.value)
 	}
-	p, err := d.Leader(group).node.Group(group).Append(context.Background(), node.AppendOptions{Async: true}, body)
+	p, err := d.Leader(group).node.Group(group).Append(context.Background(), replica.AppendOptions{Async: true}, body)
 	if err != nil {
 		d.Step()
 		return w, nil
@@ -160,9 +166,9 @@ func (d *disaster) loseMajority() (survivors, lost []*Server) {
 	return survivors, lost
 }
 
-func raiseRevision(_ node.HeldGroup, now, written time.Time) (node.FirstCommand, error) {
+func raiseRevision(_ node.HeldGroup, now, written time.Time) (nodemodel.FirstCommand, error) {
 	floor, err := revisions.Floor(now, written, 0, 0)
-	return node.FirstCommand{Format: kvmachine.FormatRaise, Body: kvmachine.AppendRaise(nil, floor)}, err
+	return nodemodel.FirstCommand{Format: kvmachine.FormatRaise, Body: kvmachine.AppendRaise(nil, floor)}, err
 }
 
 func copyTree(t *testing.T, from, to *disk.Disk, source, target string) {
@@ -197,7 +203,7 @@ func (d *disaster) recovery(survivors []*Server) func() error {
 		return []raft.Index{m.Applied()}, m.Close()
 	}
 	return func() error {
-		_, err := node.Recover(context.Background(), node.RecoverOptions{
+		_, err := controller.Recover(context.Background(), controller.RecoverOptions{
 			Dir: "data", Others: others, FS: s.disk, Clock: &d.clock, Begin: raiseRevision, Applied: applied})
 		return err
 	}
@@ -219,7 +225,7 @@ func (d *disaster) interrupt(s *Server, command func() error, n int) (finished b
 	}
 	d.clock.now += time.Millisecond
 	if id, err := node.ReadIdentity(s.disk, "data"); err == nil && !finished {
-		probe, err := node.Open(node.Options{Dir: "data", ID: s.id, FS: s.disk.Clone(), Manual: true, Owners: 1,
+		probe, err := instance.Open(config.Options{Dir: "data", ID: s.id, FS: s.disk.Clone(), Manual: true, Owners: 1,
 			Logger: d.opts.Logger})
 		if err == nil && (before == nil || id.Timeline != before.Timeline) {
 			return probe.Close() == nil // only the last sync was missing
@@ -377,7 +383,7 @@ func (l *listedChunks) Next() ([]byte, error) {
 
 // backUp returns a function that yields a stopped server's replica of a group.
 func (d *disaster) backUp(s *Server, at int) func() node.ReplicaData {
-	files, err := node.View(s.disk, "data")
+	files, err := instance.View(s.disk, "data")
 	require.NoError(d.t, err)
 	id, err := node.ReadIdentity(files, "data")
 	require.NoError(d.t, err)

@@ -9,8 +9,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/node/config"
+	"github.com/ledgerkv/ledgerkv/internal/node/replica"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
-	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/raft"
 	"github.com/ledgerkv/ledgerkv/statemachine"
 	"github.com/ledgerkv/ledgerkv/statemachine/btree"
@@ -118,7 +119,7 @@ func (r *referenceRun) work(d time.Duration) {
 		for len(r.delayed) > 16 {
 			i := r.random.IntN(len(r.delayed))
 			if l := r.Leader(kvGroup); l != nil {
-				_, _ = l.node.Group(kvGroup).Append(r.t.Context(), node.AppendOptions{Async: true}, r.delayed[i])
+				_, _ = l.node.Group(kvGroup).Append(r.t.Context(), replica.AppendOptions{Async: true}, r.delayed[i])
 			}
 			r.delayed = slices.Delete(r.delayed, i, i+1)
 		}
@@ -162,7 +163,7 @@ func (r *referenceRun) restart() {
 // nodes run and have applied the same entries.
 func (r *referenceRun) runFaults() {
 	r.restart()
-	r.until("the newest format", func() bool { return r.servers[0].node.Group(kvGroup).Format() >= node.HighestFormat })
+	r.until("the newest format", func() bool { return r.servers[0].node.Group(kvGroup).Format() >= config.HighestFormat })
 	r.write(1)
 	for round := range 8 {
 		r.fault(round % 4)

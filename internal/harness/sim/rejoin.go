@@ -111,7 +111,7 @@ func (w *World) rejoinRounds() {
 			continue
 		}
 		l.rejoin.next = w.Now() + joinEvery
-		l.node.Internal().JoinRound()
+		l.node.Harness().JoinRound()
 		if l.node.Admitted() && l.node.ID() != l.id {
 			w.violate(fmt.Errorf("law 7: %s has lost its disk, and takes part as %s", l.id.Name(), l.node.ID()))
 		}

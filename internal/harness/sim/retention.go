@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/node"
+	"github.com/ledgerkv/ledgerkv/internal/node/replica"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
@@ -168,7 +168,7 @@ func (l *host) followsTrims() {
 
 // knowsMembersAt reports whether a replica knows the members as of an entry, which a trim needs. One
 // that joined knows them only from the first configuration entry on.
-func knowsMembersAt(g *node.Group, index raft.Index) bool {
+func knowsMembersAt(g *replica.Group, index raft.Index) bool {
 	return slices.ContainsFunc(g.Ledger().Configurations(), func(c raft.ConfigurationEntry) bool {
 		return c.ID.Index <= index && len(c.Configuration.Members) > 0
 	})

@@ -8,9 +8,11 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/node/config"
+	"github.com/ledgerkv/ledgerkv/internal/node/replica"
+	"github.com/ledgerkv/ledgerkv/internal/node/request"
 	"github.com/ledgerkv/ledgerkv/internal/store/image"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
-	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
@@ -54,12 +56,12 @@ type flight struct {
 	group string
 	key   string
 	body  []byte
-	wait  *node.Pending
+	wait  *request.Pending
 }
 
 // ScenarioGroups are a store and a log, both with limits so small that a short run reaches them.
-func ScenarioGroups() []node.GroupOptions {
-	return []node.GroupOptions{
+func ScenarioGroups() []config.GroupOptions {
+	return []config.GroupOptions{
 		{ID: 1, Name: kvGroup, SegmentSize: 1 << 16, ImageEveryEntries: 30, KeepBytes: 8 << 10},
 		{ID: 2, Name: logGroup, SegmentSize: 1 << 16, KeepBytes: 40 << 10},
 	}
@@ -163,7 +165,7 @@ func (s *Scenario) submit(x *Server, group string) {
 	if group == kvGroup {
 		body = kvmachine.AppendPut(nil, []byte(key), value)
 	}
-	if wait, err := x.node.Group(group).Append(context.Background(), node.AppendOptions{Async: true},
+	if wait, err := x.node.Group(group).Append(context.Background(), replica.AppendOptions{Async: true},
 		body); err == nil {
 		s.flights = append(s.flights, flight{group, key, value, wait.Pending})
 	}
@@ -309,7 +311,7 @@ func (s *Scenario) transfer() error {
 	}
 	from := s.Leader(kvGroup)
 	to := s.servers[(from.number+1)%len(s.servers)]
-	if err := from.node.Group(kvGroup).Internal().StartTransfer(to.ID()); err != nil {
+	if err := from.node.Group(kvGroup).StartTransfer(to.ID()); err != nil {
 		return err
 	}
 	if err := s.write(kvGroup, 4); err != nil {

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/node/replica"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
@@ -18,7 +19,7 @@ type refusals struct {
 	// and since a disk last filled up.
 	refused [groupCount]time.Duration
 	// lags has the replicas that are behind their leaders; see checkLag.
-	lags map[*node.Group]lag
+	lags map[*replica.Group]lag
 }
 
 const (

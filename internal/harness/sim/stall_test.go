@@ -6,7 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/ledgerkv/ledgerkv/node"
+	"github.com/ledgerkv/ledgerkv/internal/node/replica"
 )
 
 // A leader whose disk stops answering is succeeded within two seconds, though its heartbeats go on.
@@ -14,7 +14,7 @@ func TestAStalledDiskIsLeft(t *testing.T) {
 	changing(t, func(m *members) {
 		stalled := m.leader()
 		body := []byte("x")
-		_, err := stalled.node.Group(kvGroup).Append(t.Context(), node.AppendOptions{Async: true}, body)
+		_, err := stalled.node.Group(kvGroup).Append(t.Context(), replica.AppendOptions{Async: true}, body)
 		require.NoError(t, err)
 		m.stalled = stalled
 		began := m.Now()
@@ -35,7 +35,7 @@ func TestAStuckMachineIsLeft(t *testing.T) {
 		stuck := m.leader()
 		m.stuck = stuck
 		body := []byte("x")
-		_, err := stuck.node.Group(kvGroup).Append(t.Context(), node.AppendOptions{Async: true}, body)
+		_, err := stuck.node.Group(kvGroup).Append(t.Context(), replica.AppendOptions{Async: true}, body)
 		require.NoError(t, err)
 		began := m.Now()
 		m.until("another leader", func() bool {

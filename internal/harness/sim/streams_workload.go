@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/harness/sim/check"
+	"github.com/ledgerkv/ledgerkv/internal/node/replica"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -91,7 +92,7 @@ func (c *client) writeStreams(txn model.Txn, session bool) operation {
 		}
 		if l := c.world.highestTermLeader(kvAt); session && l != nil && c.random.IntN(4) == 0 {
 			// As if an attempt arrived late.
-			_, _ = l.groups[kvAt].Append(context.Background(), node.AppendOptions{Async: true}, entry)
+			_, _ = l.groups[kvAt].Append(context.Background(), replica.AppendOptions{Async: true}, entry)
 		}
 		return check.Deleted{DeleteResult: model.DeleteResult{Revision: model.Revision(out.Result.Value)}}
 	}

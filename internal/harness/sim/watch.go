@@ -13,6 +13,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/node"
+	nodemodel "github.com/ledgerkv/ledgerkv/node/model"
 	"github.com/ledgerkv/ledgerkv/raft"
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
@@ -48,10 +49,10 @@ func (w *World) hooks(s *Server) node.Hooks {
 				w.violate(fmt.Errorf("%s reports damage, and nothing was wrong with its disk: %w", s.id, err))
 			}
 		},
-		Repaired: func(_ node.GroupID, _ string, kind node.RepairKind) {
+		Repaired: func(_ node.GroupID, _ string, kind nodemodel.RepairKind) {
 			w.coverage.addRepair(kind.String() + " repaired")
 		},
-		Image: func(group node.GroupID, event node.SnapshotEvent, index node.Index) {
+		Image: func(group node.GroupID, event nodemodel.SnapshotEvent, index node.Index) {
 			if dead() {
 				return
 			}
@@ -85,23 +86,24 @@ func (w *World) roleChanged(l *host, at int, r node.RoleState) {
 }
 
 // onSnapshotEvent traces, counts and checks a snapshot event.
-func (w *World) onSnapshotEvent(l *host, at int, event node.SnapshotEvent, index node.Index) {
-	words := [...]string{node.SnapshotMade: "made", node.SnapshotSent: "sent", node.SnapshotInstalled: "installed"}
+func (w *World) onSnapshotEvent(l *host, at int, event nodemodel.SnapshotEvent, index node.Index) {
+	words := [...]string{nodemodel.SnapshotMade: "made", nodemodel.SnapshotSent: "sent",
+		nodemodel.SnapshotInstalled: "installed"}
 	w.note(traceEntry{
 		what: snapshotEvent, lane: l.number, group: at, text: fmt.Sprintf("snapshot at %d %s", index, words[event]),
 	})
 	if l.up() && l.joint(at) {
 		switch event {
-		case node.SnapshotSent:
+		case nodemodel.SnapshotSent:
 			w.coverage.add(snapshotSentWhileJoint)
-		case node.SnapshotInstalled:
+		case nodemodel.SnapshotInstalled:
 			w.coverage.add(snapshotInstalledWhileJoint)
 		}
 	}
 	switch {
-	case event == node.SnapshotMade:
+	case event == nodemodel.SnapshotMade:
 		w.coverage.add(snapshotMade)
-	case event == node.SnapshotSent:
+	case event == nodemodel.SnapshotSent:
 		if at == kvAt {
 			w.laws.noteSnapshotSent(l, index)
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
 	"github.com/ledgerkv/ledgerkv/internal/harness/manualnet"
 	"github.com/ledgerkv/ledgerkv/internal/harness/sim/check"
+	"github.com/ledgerkv/ledgerkv/internal/node/config"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/node/transport"
@@ -101,7 +102,7 @@ const (
 // NewWorld returns the world of a plan, before any event. If record is true, the events are kept
 // for a trace.
 func NewWorld(p Plan, record bool, logger *slog.Logger) *World {
-	w := &World{Plan: p, program: node.HighestFormat, random: rand.New(rand.NewPCG(p.Seed, 0x5eed)),
+	w := &World{Plan: p, program: config.HighestFormat, random: rand.New(rand.NewPCG(p.Seed, 0x5eed)),
 		endedFaults: make([]bool, len(p.Faults)), targets: make([]faultTargets, len(p.Faults)), cuts: map[way]int{},
 		holds: map[way]int{}, appendHolds: map[way]int{}, accessModels: []*accessModel{{}},
 		authors: map[uint64][]author{}}
@@ -158,14 +159,14 @@ const (
 )
 
 // worldGroups returns a store and a log with limits so small that a short run reaches them.
-func worldGroups(p Plan) []node.GroupOptions {
+func worldGroups(p Plan) []config.GroupOptions {
 	var hours [24]bool
 	hours[p.TrimHour] = p.TrimHour > 0
 	full := 0.0
 	if p.Disk > 0 {
 		full = fullShare
 	}
-	return []node.GroupOptions{
+	return []config.GroupOptions{
 		{ID: 1, Name: kvGroup, SegmentSize: worldSegment, ImageEveryEntries: 40, KeepBytes: p.storeKeepBytes(),
 			TailBytes: p.Tail, AppendBytes: p.Append, InflightBytes: p.Inflight, Lease: p.Lease},
 		{ID: 2, Name: logGroup, SegmentSize: worldSegment, KeepBytes: p.logKeepBytes(), KeepFor: p.KeepFor,
@@ -298,7 +299,7 @@ func (w *World) collect() (wait time.Duration) {
 		if !l.woken() {
 			continue
 		}
-		left := l.node.Internal().Woken()
+		left := l.node.Harness().Woken()
 		for i, x := range l.loops {
 			if left == 0 {
 				break
@@ -495,7 +496,7 @@ func (w *World) runEvent(a scheduledEvent) {
 			w.checkLeaders(l)
 			l.watchSpace()
 			l.followsTrims()
-			l.node.Internal().Tick()
+			l.node.Harness().Tick()
 		}
 	case dialEvent:
 		w.dial()

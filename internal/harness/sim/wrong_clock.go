@@ -57,7 +57,7 @@ func (w *World) checkTimesAfterFaults() error {
 	wrong, hosts := w.hosts[w.Plan.WrongClock-1], w.healthy()
 	for at := range groupCount {
 		if l := w.leader(hosts, at); l != nil && l != wrong {
-			if err := l.groups[at].Internal().StartTransfer(wrong.id); err != nil {
+			if err := l.groups[at].StartTransfer(wrong.id); err != nil {
 				return err
 			}
 		}

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/node/replica"
 	"github.com/ledgerkv/ledgerkv/internal/serve/monitor"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -96,8 +97,8 @@ type Archiver struct {
 }
 
 type heldLog struct {
-	*node.LogHold
-	group *node.Group
+	*replica.LogHold
+	group *replica.Group
 	// archived is the last entry that is known to be in the archive.
 	archived node.Index
 	// handedOn is that entry as of when another cluster took the archive over, or 0.
@@ -126,7 +127,7 @@ func New(host Host, opts Options) *Archiver {
 
 // Hold keeps the log of an open group until the archive is known to have it. A group that had to be
 // repaired may be opened while the job runs. After Start, only the job may call Hold.
-func (a *Archiver) Hold(g *node.Group) {
+func (a *Archiver) Hold(g *replica.Group) {
 	if g == nil || a.opts.Storage == nil {
 		return
 	}
@@ -483,7 +484,7 @@ func (a *Archiver) follow(ctx context.Context) error {
 // moveHolds releases what was archived, and adjusts the holds to the free disk space.
 func (a *Archiver) moveHolds() {
 	a.presence.node.NoteArchive(a.host.Keep() / 4) // A reload may have changed it.
-	open := map[*node.Group]bool{}
+	open := map[*replica.Group]bool{}
 	for _, g := range a.host.Groups() {
 		a.Hold(g.Replica)
 		open[g.Replica] = true

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/clock"
+	"github.com/ledgerkv/ledgerkv/internal/node/replica"
 	"github.com/ledgerkv/ledgerkv/internal/store/export"
 	"github.com/ledgerkv/ledgerkv/node"
 )
@@ -52,7 +53,7 @@ func (p groupProgress) lag() time.Duration {
 }
 
 // firstGroup returns the replica of the lowest group in the settings, or nil if it is not open.
-func (a *Archiver) firstGroup() *node.Group {
+func (a *Archiver) firstGroup() *replica.Group {
 	var first export.Group
 	for _, g := range a.host.Groups() {
 		if a.host.Declares(g.ID) && !errors.Is(g.Err, node.ErrGroupDropped) && (first.Name == "" || g.ID < first.ID) {
@@ -159,7 +160,7 @@ func (s *runSource) assign(ctx context.Context) error {
 }
 
 // stepsIn reports whether this node has waited long enough for another one to back up a group.
-func (a *Archiver) stepsIn(g *node.Group, p groupProgress) bool {
+func (a *Archiver) stepsIn(g *replica.Group, p groupProgress) bool {
 	members := g.Members().Configuration
 	if first := a.firstGroup(); first != nil && p.until.IsZero() && g.Role().Ready {
 		leader := first.Role().Leader

@@ -14,6 +14,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/base/clock"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/witness"
+	"github.com/ledgerkv/ledgerkv/internal/node/replica"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -337,7 +338,7 @@ func (a *Archiver) wasOverlooked(ctx context.Context) bool {
 }
 
 // lastChange returns the last committed entry that may have changed a group's data.
-func lastChange(g *node.Group) node.Index {
+func lastChange(g *replica.Group) node.Index {
 	index := g.Committed()
 	if m, ok := g.Machine().(*kvmachine.Machine); ok && g.Applied() >= index {
 		return kvmachine.LastChange(m)
@@ -352,7 +353,7 @@ func lastChange(g *node.Group) node.Index {
 
 // committed returns a replica's commit index, or 0 until it has committed an entry of this timeline. Before that,
 // the index is in the middle of the restored log, and a backup up to there would replace a more complete one.
-func (a *Archiver) committed(g *node.Group) node.Index {
+func (a *Archiver) committed(g *replica.Group) node.Index {
 	index := g.Committed()
 	if term, err := g.Ledger().TermAt(index); err == nil && term <= a.host.Node.Timeline() {
 		return 0

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/node/instance"
 	"github.com/ledgerkv/ledgerkv/internal/serve/monitor"
 	"github.com/ledgerkv/ledgerkv/internal/store/export"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
@@ -30,7 +31,7 @@ type Options struct {
 // Host is what an Archiver needs of the kv.Host that runs it. All fields are required, and the functions must be
 // safe for concurrent use.
 type Host struct {
-	Node *node.Node
+	Node *instance.Node
 	// Settings are the node's options, and Cluster is the cluster's name.
 	Settings *node.Options
 	Cluster  string

@@ -12,6 +12,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/base/clock"
 	"github.com/ledgerkv/ledgerkv/internal/base/lookup"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/witness"
+	"github.com/ledgerkv/ledgerkv/internal/node/instance"
 	"github.com/ledgerkv/ledgerkv/node"
 )
 
@@ -76,7 +77,7 @@ func (a *Archiver) CheckIn() {
 	}
 	p := &a.presence
 	p.archiver = a
-	p.node = a.host.Node.Internal().Witness
+	p.node = a.host.Node.Witness
 	p.done = make(chan struct{})
 	p.returning = keyOf(a.host.Node).id != "" && !a.host.Node.Rehearsal()
 	a.recallArchived()
@@ -341,7 +342,7 @@ func (p *presence) recordClose(ctx context.Context) error {
 	return err
 }
 
-func logEnds(n *node.Node) map[node.GroupID]node.Index {
+func logEnds(n *instance.Node) map[node.GroupID]node.Index {
 	ends := map[node.GroupID]node.Index{}
 	for _, g := range n.Groups() {
 		ends[g.ID()] = g.Ledger().Last().Index

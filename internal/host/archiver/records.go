@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/cluster/witness"
+	"github.com/ledgerkv/ledgerkv/internal/node/instance"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/secure"
@@ -79,7 +80,7 @@ type clusterKey struct {
 	timeline uint64
 }
 
-func keyOf(n *node.Node) (k clusterKey) {
+func keyOf(n *instance.Node) (k clusterKey) {
 	if lineage := n.Lineage(); len(lineage) > 0 {
 		k = clusterKey{lineage[0], uint64(n.Timeline())}
 	}

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/streams/consumerkeys"
+	"github.com/ledgerkv/ledgerkv/internal/node/replica"
+	"github.com/ledgerkv/ledgerkv/internal/node/request"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/node"
 )
@@ -35,11 +37,11 @@ func (e *evidence) showsOwner() bool {
 }
 
 // pausedStores returns the replicas that wait for a takeover, each with the cluster whose archive that is.
-func (a *Archiver) pausedStores(ctx context.Context) map[*node.Group]string {
+func (a *Archiver) pausedStores(ctx context.Context) map[*replica.Group]string {
 	if a.host.Node.Timeline() == 0 || a.host.Node.Rehearsal() {
 		return nil
 	}
-	paused := map[*node.Group]string{}
+	paused := map[*replica.Group]string{}
 	for _, h := range a.holds {
 		if !kvmachine.Runs(h.group) {
 			continue
@@ -64,13 +66,13 @@ func (a *Archiver) pausedStores(ctx context.Context) map[*node.Group]string {
 func (a *Archiver) resumeStores(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, resumeLimit)
 	defer cancel()
-	var receipts []node.Receipt
+	var receipts []request.Receipt
 	for g, source := range a.pausedStores(ctx) {
 		if !a.evidence.hasReplaced(keyOf(a.host.Node), source) || g.Role().Leader == "" {
 			continue
 		}
 		entry := kvmachine.AppendTxn(nil, consumerkeys.EndPause(source))
-		if receipt, err := g.Append(ctx, node.AppendOptions{Forward: true, Async: true}, entry); err == nil {
+		if receipt, err := g.Append(ctx, replica.AppendOptions{Forward: true, Async: true}, entry); err == nil {
 			receipts = append(receipts, receipt)
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/node/replica"
 	"github.com/ledgerkv/ledgerkv/internal/store/export"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -66,7 +67,7 @@ type runSource struct {
 
 // replica returns the replica of a group that Describe has reported without an error, or nil if the
 // group has left this node since.
-func (s *runSource) replica(name string) *node.Group {
+func (s *runSource) replica(name string) *replica.Group {
 	i := slices.IndexFunc(s.Groups, func(g export.Group) bool { return g.Name == name && g.Replica != nil })
 	if i < 0 {
 		return nil

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/cluster/witness"
+	"github.com/ledgerkv/ledgerkv/internal/node/replica"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
@@ -94,7 +95,7 @@ func (p *presence) isArchived(e *evidence, own clusterKey) bool {
 
 // mayHaveAcknowledged returns the last entry that the node may have acknowledged. After a crash, a node does not
 // know how much of its log was committed.
-func (p *presence) mayHaveAcknowledged(g *node.Group) node.Index {
+func (p *presence) mayHaveAcknowledged(g *replica.Group) node.Index {
 	inherited := min(p.inherited[g.ID()], g.Ledger().Last().Index)
 	if g.Committed() < inherited && p.hasData(g, p.own.Last[g.ID()], inherited) {
 		return inherited
@@ -103,7 +104,7 @@ func (p *presence) mayHaveAcknowledged(g *node.Group) node.Index {
 }
 
 // hasData reports whether a log may have a write after one index, up to and including another.
-func (p *presence) hasData(g *node.Group, after, last node.Index) bool {
+func (p *presence) hasData(g *replica.Group, after, last node.Index) bool {
 	for index := last; index > after; index-- {
 		if term, err := g.Ledger().TermAt(index); err == nil && term <= p.archiver.host.Node.Timeline() {
 			break // The rest was restored.

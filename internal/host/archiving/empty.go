@@ -10,13 +10,14 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
 	"github.com/ledgerkv/ledgerkv/internal/host/archiver"
 	"github.com/ledgerkv/ledgerkv/internal/host/restorer"
+	"github.com/ledgerkv/ledgerkv/internal/node/config"
 	"github.com/ledgerkv/ledgerkv/node"
 )
 
 // PrepareNode decides what the node that is about to be opened with opts does if it is empty, and changes opts to that
 // end. For a node without peers, it blocks while it reads or restores the archive.
-func (l *Link) PrepareNode(opts *node.Options) error {
-	if err := l.prepareRestore(opts); err != nil {
+func (l *Link) PrepareNode(opts *config.Options) error {
+	if err := l.prepareRestore((*node.Options)(&opts.Settings)); err != nil {
 		return err
 	}
 	return l.guardBootstrap(opts)
@@ -43,7 +44,7 @@ func (l *Link) prepareRestore(opts *node.Options) error {
 
 // guardBootstrap keeps the node that is about to be opened with opts from forming a cluster beside an archive that
 // holds one. With RestoreIfEmpty, prepareRestore does that.
-func (l *Link) guardBootstrap(opts *node.Options) error {
+func (l *Link) guardBootstrap(opts *config.Options) error {
 	switch {
 	case l.Archive.Storage == nil, l.Archive.RestoreIfEmpty:
 		return nil

@@ -9,6 +9,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/host/lifetime"
 	"github.com/ledgerkv/ledgerkv/internal/host/memory"
 	"github.com/ledgerkv/ledgerkv/internal/host/restorer"
+	"github.com/ledgerkv/ledgerkv/internal/node/instance"
 	"github.com/ledgerkv/ledgerkv/internal/serve/monitor"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -45,7 +46,7 @@ type Link struct {
 }
 
 // NewArchiver returns the job of continuous archiving, which has yet to be started.
-func (l *Link) NewArchiver(n *node.Node) *archiver.Archiver {
+func (l *Link) NewArchiver(n *instance.Node) *archiver.Archiver {
 	host := archiver.Host{
 		Node: n, Settings: l.Settings, Cluster: l.Cluster, Log: l.Log, State: l.State,
 		Closing: l.Life.NodeClosing(), Go: l.Life.GoWithNode, Groups: l.Groups.Exported, Declares: l.Groups.Declares,
@@ -53,7 +54,7 @@ func (l *Link) NewArchiver(n *node.Node) *archiver.Archiver {
 		Inquiry: l.inquiry, StartOver: l.Host.StartOver,
 	}
 	if l.Archive.Storage != nil {
-		n.Internal().Witness.ExpectArchive()
+		n.Witness.ExpectArchive()
 	}
 	a := archiver.New(host, l.Archive)
 	a.CheckIn()
@@ -61,7 +62,7 @@ func (l *Link) NewArchiver(n *node.Node) *archiver.Archiver {
 }
 
 // NewLoader returns what loads single groups from the archive into a running node.
-func (l *Link) NewLoader(n *node.Node) *restorer.Loader {
+func (l *Link) NewLoader(n *instance.Node) *restorer.Loader {
 	return &restorer.Loader{
 		Node: n, Archive: l.Archive, Cluster: l.Cluster, OnDisk: l.OnDisk,
 		Log: l.Log, Problem: l.State.LoadProblem.Store, Finished: make(chan struct{}, 1),

@@ -7,6 +7,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/witness"
 	"github.com/ledgerkv/ledgerkv/internal/host/hosted"
+	"github.com/ledgerkv/ledgerkv/internal/node/replica"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/node"
 )
@@ -42,7 +43,7 @@ func (l *Link) describeReplica(id node.GroupID) (r witness.Replica) {
 
 // followsLeader reports whether a replica leads, or has applied an entry of its leader. A majority has then opened
 // the group.
-func followsLeader(g *node.Group) bool {
+func followsLeader(g *replica.Group) bool {
 	role := g.Role()
 	term, err := g.Ledger().TermAt(g.Applied())
 	return role.Ready || (role.Leader != "" && err == nil && term == role.Term)

@@ -5,13 +5,13 @@ import (
 	"sync/atomic"
 
 	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
-	"github.com/ledgerkv/ledgerkv/node"
+	"github.com/ledgerkv/ledgerkv/internal/node/instance"
 )
 
 // AwaitRestored keeps the node of a restored cluster unready until it has opened the groups that it is to load, so
 // that a program finds them through Host.Store. It does not wait for groups that need an operator or more nodes.
-func (l *Link) AwaitRestored(n *node.Node) {
-	groups := n.Internal().Loader
+func (l *Link) AwaitRestored(n *instance.Node) {
+	groups := n.Loader
 	var over atomic.Bool
 	l.State.Loading.Store(new(func() string {
 		if over.Load() {

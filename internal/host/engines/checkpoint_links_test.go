@@ -15,11 +15,12 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
 	"github.com/ledgerkv/ledgerkv/internal/harness/hosttest"
+	"github.com/ledgerkv/ledgerkv/internal/node/controller"
+	"github.com/ledgerkv/ledgerkv/internal/node/instance"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
 	"github.com/ledgerkv/ledgerkv/kv/undo"
 	"github.com/ledgerkv/ledgerkv/ledger"
-	"github.com/ledgerkv/ledgerkv/node"
 )
 
 func TestACheckpointServesEveryLocalReader(t *testing.T) {
@@ -60,14 +61,14 @@ func TestACheckpointServesEveryLocalReader(t *testing.T) {
 		require.NoError(t, err)
 		inMemory, err := kv.NewFactory(kv.BTree, kv.EngineOptions{})
 		require.NoError(t, err)
-		salvaged, err := node.Salvage(ctx, fs.ReadOnly, dir, in, inMemory)
+		salvaged, err := instance.Salvage(ctx, fs.ReadOnly, dir, in, inMemory)
 		require.NoError(t, err)
 		require.Empty(t, salvaged.Faults)
 		require.GreaterOrEqual(t, salvaged.Machine.Applied(), applied)
 		require.NoError(t, salvaged.Machine.Close())
 
 		others := []string{c.opts[0].Dir}
-		_, err = node.Recover(ctx, node.RecoverOptions{Dir: c.opts[2].Dir, Others: others, AcceptDamage: true})
+		_, err = controller.Recover(ctx, controller.RecoverOptions{Dir: c.opts[2].Dir, Others: others, AcceptDamage: true})
 		require.ErrorContains(t, err, "nothing was changed")
 		_, err = kv.Recover(ctx, kv.RecoverOptions{Dir: c.opts[2].Dir, Others: others})
 		require.NoError(t, err)

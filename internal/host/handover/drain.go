@@ -10,6 +10,8 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/base/clock"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/internal/host/hosted"
+	"github.com/ledgerkv/ledgerkv/internal/node/instance"
+	"github.com/ledgerkv/ledgerkv/internal/node/replica"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
@@ -22,7 +24,7 @@ const drainCheckTimeouts = 5
 
 // Drain has the steps of kv.Host.Drain.
 type Drain struct {
-	Node   *node.Node
+	Node   *instance.Node
 	Groups *hosted.List
 	// ElectionTimeout is that of the node's options.
 	ElectionTimeout time.Duration
@@ -46,7 +48,7 @@ func (d Drain) Begin(ctx context.Context) error {
 func (d Drain) Await(ctx context.Context) error {
 	for {
 		groups := d.Node.Groups()
-		i := slices.IndexFunc(groups, func(g *node.Group) bool {
+		i := slices.IndexFunc(groups, func(g *replica.Group) bool {
 			return g.Role().Role == raft.Leader && !d.placedAlone(g)
 		})
 		if i < 0 {
@@ -74,14 +76,14 @@ func (d Drain) Check(ctx context.Context) error {
 }
 
 // checkStop asks a group's leader whether it can do without this node.
-func (d Drain) checkStop(ctx context.Context, g *node.Group) error {
+func (d Drain) checkStop(ctx context.Context, g *replica.Group) error {
 	members := g.Members().Configuration
 	if len(members.Members) == 1 {
 		return errors.New("it has no other member")
 	}
 	ctx, cancel := context.WithTimeout(ctx, drainCheckTimeouts*max(d.ElectionTimeout, time.Second))
 	defer cancel()
-	err := g.CheckMemberChanges(ctx, []node.MemberChange{{Kind: raft.StopMember, ID: d.Node.ID()}})
+	err := g.CheckMemberChanges(ctx, []raft.MemberChange{{Kind: raft.StopMember, ID: d.Node.ID()}})
 	older := errors.As(err, new(*raft.ChangeError)) || errors.Is(err, node.ErrNotLeader)
 	if !older || ctx.Err() != nil {
 		return err
@@ -99,7 +101,7 @@ func (d Drain) checkStop(ctx context.Context, g *node.Group) error {
 }
 
 // placedAlone reports whether a group was created at run time and has one member, so that no node can take over.
-func (d Drain) placedAlone(g *node.Group) bool {
+func (d Drain) placedAlone(g *replica.Group) bool {
 	return len(g.Members().Configuration.Members) == 1 && !d.Groups.Declares(g.ID()) &&
 		d.Groups.Named(g.Name()).Replica != nil
 }

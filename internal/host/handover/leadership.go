@@ -9,6 +9,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/node/instance"
+	"github.com/ledgerkv/ledgerkv/internal/node/replica"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
@@ -17,7 +19,7 @@ import (
 const handOverTimeout = 2 * time.Second
 
 // Leadership tries to transfer each group that the node leads to another voter, and logs the outcome.
-func Leadership(ctx context.Context, n *node.Node, log *slog.Logger) {
+func Leadership(ctx context.Context, n *instance.Node, log *slog.Logger) {
 	ctx, cancel := context.WithTimeout(ctx, handOverTimeout)
 	defer cancel()
 	var transfers sync.WaitGroup
@@ -30,7 +32,9 @@ func Leadership(ctx context.Context, n *node.Node, log *slog.Logger) {
 
 // handOverGroup tries the other voters in turn until one takes over. Each gets a share of the time,
 // and the three round trips that a transfer takes, because the next attempt cancels it.
-func handOverGroup(ctx context.Context, n *node.Node, g *node.Group, cluster func() node.Cluster, log *slog.Logger) {
+func handOverGroup(
+	ctx context.Context, n *instance.Node, g *replica.Group, cluster func() node.Cluster, log *slog.Logger,
+) {
 	status, err := g.Status(ctx)
 	if err != nil {
 		return // it has stopped
@@ -66,7 +70,7 @@ func majorityStays(voters []node.NodeID, nodes []node.ClusterNode) bool {
 }
 
 // LongestRoundTrip returns the round trip to a node's most distant peer, or 0 if none is known.
-func LongestRoundTrip(n *node.Node) (longest time.Duration) {
+func LongestRoundTrip(n *instance.Node) (longest time.Duration) {
 	for _, p := range n.Peers() {
 		longest = max(longest, p.RoundTrip)
 	}
@@ -77,7 +81,7 @@ func LongestRoundTrip(n *node.Node) (longest time.Duration) {
 // their logs and then by how recently they responded. It includes voters that have acknowledged
 // nothing, as this node may have only just become the leader. It is empty when this node doesn't
 // lead.
-func successors(s node.Status, links []node.PeerState) []node.NodeID {
+func successors(s replica.Status, links []node.PeerState) []node.NodeID {
 	peers := slices.Clone(s.Peers) // only a leader has them
 	slices.SortStableFunc(peers, func(a, b raft.PeerStatus) int {
 		return cmp.Or(cmp.Compare(b.Match, a.Match), cmp.Compare(b.Heard, a.Heard))

@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/node/replica"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
@@ -22,10 +23,10 @@ func TestSuccessors(t *testing.T) {
 		links = append(links, node.PeerState{ID: id, Connected: id != "down"})
 	}
 	slices.SortFunc(members.Members, func(a, b raft.Member) int { return cmp.Compare(a.ID, b.ID) })
-	status := node.Status{Members: raft.ConfigurationEntry{Configuration: members}, Peers: []raft.PeerStatus{
+	status := replica.Status{Members: raft.ConfigurationEntry{Configuration: members}, Peers: []raft.PeerStatus{
 		{ID: "b", Heard: 5}, {ID: "learner", Match: 90, Heard: 9}, {ID: "d", Heard: 7},
 		{ID: "e", Match: 80, Heard: 1}, {ID: "down", Match: 95},
 	}}
 	require.Equal(t, []node.NodeID{"e", "d", "b"}, successors(status, links))
-	require.Empty(t, successors(node.Status{Members: status.Members}, links), "a follower has none")
+	require.Empty(t, successors(replica.Status{Members: status.Members}, links), "a follower has none")
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
+	"github.com/ledgerkv/ledgerkv/internal/node/instance"
 	"github.com/ledgerkv/ledgerkv/node"
 )
 
@@ -16,14 +17,14 @@ const leaveTimeout = 5 * time.Second
 
 // Leave hands the node's votes to spares, and blocks while groups that need the node are being copied. It fails if it
 // leaves a group without a majority that other nodes were to take over.
-func Leave(ctx context.Context, n *node.Node, log *slog.Logger) error {
+func Leave(ctx context.Context, n *instance.Node, log *slog.Logger) error {
 	for {
 		attempt, cancel := context.WithTimeout(ctx, leaveTimeout)
 		err := n.Leave(attempt)
 		cancel()
 		if errors.Is(err, context.DeadlineExceeded) {
 			// The node still has votes, and a replica that seems to stay may have failed.
-			err = n.Internal().ConfirmLeaving(ctx)
+			err = n.ConfirmLeaving(ctx)
 		}
 		wait, needed := errors.AsType[*catalog.CopyWait](err)
 		switch {

@@ -5,14 +5,14 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/node"
+	"github.com/ledgerkv/ledgerkv/internal/node/instance"
 )
 
 // WritesTimeout limits the wait for the writes in flight.
 const WritesTimeout = 2 * time.Second
 
 // FinishWrites makes the node refuse new writes, and waits until those in flight have their outcome.
-func FinishWrites(ctx context.Context, n *node.Node, log *slog.Logger) {
+func FinishWrites(ctx context.Context, n *instance.Node, log *slog.Logger) {
 	ctx, cancel := context.WithTimeout(ctx, WritesTimeout)
 	defer cancel()
 	err := n.Drain(ctx)

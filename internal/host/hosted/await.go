@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/node/replica"
 	"github.com/ledgerkv/ledgerkv/node"
 )
 
@@ -18,7 +19,7 @@ const groupPoll = 5 * time.Millisecond
 const dropPoll = 500 * time.Millisecond
 
 // AwaitOpen waits until a new group is open here, and returns its replica.
-func (l *List) AwaitOpen(ctx context.Context, created node.HeldGroup) (*node.Group, error) {
+func (l *List) AwaitOpen(ctx context.Context, created node.HeldGroup) (*replica.Group, error) {
 	var g Group
 	var open bool
 	listedAt := time.Now()

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/node/replica"
 	"github.com/ledgerkv/ledgerkv/internal/store/history"
 	"github.com/ledgerkv/ledgerkv/node"
 )
@@ -24,7 +25,7 @@ type Group struct {
 	Name string
 	// IsStore is set for a key-value store, open or not.
 	IsStore bool
-	Replica *node.Group
+	Replica *replica.Group
 	// Store is nil unless the group is an open store.
 	Store Store
 	Err   error
@@ -33,7 +34,7 @@ type Group struct {
 // Store is what the host needs of a kv.Store. The values for one kv.Store are equal.
 type Store interface {
 	// Group returns the store's group. If the host starts over, it leads to the new replica.
-	Group() *node.Group
+	Group() *replica.Group
 	// Maintainer returns what compacts the store's history.
 	Maintainer() *history.Maintainer
 	// CloseSessions ends the sessions in which the store commits and forwards writes.
@@ -43,10 +44,10 @@ type Store interface {
 }
 
 // IsDropped reports whether a replica's group was dropped, or has moved to other nodes.
-func IsDropped(g *node.Group) bool { return errors.Is(g.Serving(), node.ErrGroupDropped) }
+func IsDropped(g *replica.Group) bool { return errors.Is(g.Serving(), node.ErrGroupDropped) }
 
 // IsMember reports whether a replica is one of its group's members.
-func IsMember(g *node.Group) bool {
+func IsMember(g *replica.Group) bool {
 	_, member := g.Self()
 	return member
 }

@@ -36,7 +36,7 @@ func (l *List) Publish(g Group) error {
 func (l *List) Remove(g Group) error {
 	if l.Declares(g.ID) {
 		l.log.Warn("a group in the settings was dropped and is skipped; remove it from them", "group", g.Name)
-		l.life.Node().Internal().Succession.Abandon(g.ID)
+		l.life.Node().Succession.Abandon(g.ID)
 	}
 	if g.Store != nil {
 		g.Store.CloseSessions(l.life.NodeClosing())

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/ledgerkv/ledgerkv/node"
+	"github.com/ledgerkv/ledgerkv/internal/node/instance"
 )
 
 // Lifetime is where a host is between its creation and its shutdown. It is safe for concurrent use.
@@ -16,7 +16,7 @@ type Lifetime struct {
 
 	closing, graceful, running phase
 
-	node atomic.Pointer[node.Node]
+	node atomic.Pointer[instance.Node]
 	run  atomic.Pointer[nodeRun]
 	// following is set once the node opens the groups that are created at run time.
 	following atomic.Bool

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"sync"
 
+	"github.com/ledgerkv/ledgerkv/internal/node/instance"
 	"github.com/ledgerkv/ledgerkv/node"
 )
 
@@ -21,16 +22,16 @@ func (l *Lifetime) BeginNode() {
 }
 
 // SetNode makes n the current node, and reports whether it is the host's first.
-func (l *Lifetime) SetNode(n *node.Node) (first bool) { return l.node.Swap(n) == nil }
+func (l *Lifetime) SetNode(n *instance.Node) (first bool) { return l.node.Swap(n) == nil }
 
 // Node returns the current node, or nil until the first one is open.
-func (l *Lifetime) Node() *node.Node { return l.node.Load() }
+func (l *Lifetime) Node() *instance.Node { return l.node.Load() }
 
 // SetFollowing records that the current node has opened its groups, and follows the catalog.
 func (l *Lifetime) SetFollowing() { l.following.Store(true) }
 
 // RunningNode returns the node, once the host follows the catalog.
-func (l *Lifetime) RunningNode() (*node.Node, error) {
+func (l *Lifetime) RunningNode() (*instance.Node, error) {
 	switch {
 	case l.closing.ctx.Err() != nil:
 		return nil, node.ErrClosed

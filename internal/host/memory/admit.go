@@ -9,6 +9,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/api/session/once"
 	"github.com/ledgerkv/ledgerkv/internal/base/clock"
 	"github.com/ledgerkv/ledgerkv/internal/base/memlimit"
+	"github.com/ledgerkv/ledgerkv/internal/node/replica"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -27,7 +28,7 @@ const (
 
 // Admit fails with ErrQuota if a member of a store's group has no memory for an entry. It may wait for memory first.
 // Otherwise it counts the entry as proposed, until the caller knows the outcome and calls Finish.
-func (a *Account) Admit(ctx context.Context, group *node.Group, entry []byte) error {
+func (a *Account) Admit(ctx context.Context, group *replica.Group, entry []byte) error {
 	size := int64(len(entry))
 	growth := growthEstimate{ctx: ctx, entry: entry}
 	if err := a.admitRecords(group, &growth); err != nil {
@@ -60,7 +61,7 @@ func (a *Account) Admit(ctx context.Context, group *node.Group, entry []byte) er
 func (a *Account) Finish(entry []byte) { a.proposed.Add(-int64(len(entry))) }
 
 // admitRecords fails with ErrQuota if this node has no memory for an entry's new leases or streams.
-func (a *Account) admitRecords(group *node.Group, growth *growthEstimate) error {
+func (a *Account) admitRecords(group *replica.Group, growth *growthEstimate) error {
 	m := kvmachine.Of(group)
 	if !kvmachine.HasManyRecords(m) {
 		return nil
@@ -117,7 +118,7 @@ func (e *growthEstimate) of(m *kvmachine.Machine) kvmachine.Growth {
 // lacksMemory returns the shortage that rules out an entry and the member that has it, or 0. pending is the size
 // of the other writes in progress. lasting is set if waiting won't help.
 func (a *Account) lacksMemory(
-	group *node.Group, growth *growthEstimate, pending int64,
+	group *replica.Group, growth *growthEstimate, pending int64,
 ) (_ memoryShortage, _ node.NodeID, lasting bool) {
 	m := kvmachine.Of(group)
 	p := a.plan.Load()

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/node/replica"
 	"github.com/ledgerkv/ledgerkv/internal/store/history"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -131,13 +132,13 @@ func (w *watchedStore) hasDeparted(id node.NodeID) bool {
 	if member.Voter || member.WasVoter || member.Promote {
 		return false // A majority may need it, so it must be able to catch up.
 	}
-	return slices.ContainsFunc(w.node.Internal().Finder.Nodes(), func(n node.ClusterNode) bool {
+	return slices.ContainsFunc(w.node.Finder.Nodes(), func(n node.ClusterNode) bool {
 		return n.ID == id && n.Leaving && n.Absent // One that is only absent has failed, and is expected back.
 	})
 }
 
 // othersShortage returns the worst shortage that another member has recorded, or 0.
-func othersShortage(group *node.Group, m *kvmachine.Machine) (worst memoryShortage, member node.NodeID) {
+func othersShortage(group *replica.Group, m *kvmachine.Machine) (worst memoryShortage, member node.NodeID) {
 	for name, record := range kvmachine.RecordedSettings(m) {
 		if !strings.HasPrefix(name, history.MemoryRecord) || decodeShortage(record).now <= worst {
 			continue

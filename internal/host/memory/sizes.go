@@ -5,6 +5,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/base/memlimit"
 	"github.com/ledgerkv/ledgerkv/internal/host/engines"
+	"github.com/ledgerkv/ledgerkv/internal/node/replica"
 	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/raft"
@@ -58,6 +59,6 @@ func (a *Account) sizeTails() {
 }
 
 // ShareTail has a group's log take its default cache from the host's pool, unless it does so already.
-func (a *Account) ShareTail(group *node.Group) {
+func (a *Account) ShareTail(group *replica.Group) {
 	group.Ledger().ShareTail(int(a.tailBytes), a.tails.Join)
 }

@@ -8,6 +8,8 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/base/clock"
 	"github.com/ledgerkv/ledgerkv/internal/base/memlimit"
 	"github.com/ledgerkv/ledgerkv/internal/host/hosted"
+	"github.com/ledgerkv/ledgerkv/internal/node/instance"
+	"github.com/ledgerkv/ledgerkv/internal/node/replica"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -22,7 +24,7 @@ const (
 
 // Watch keeps the stores' history within the memory, and their records of it up to date. It blocks until
 // ctx ends.
-func (a *Account) Watch(ctx context.Context, n *node.Node, groups *hosted.List) {
+func (a *Account) Watch(ctx context.Context, n *instance.Node, groups *hosted.List) {
 	timer := time.NewTimer(clock.UntilShared(memoryInterval))
 	defer timer.Stop()
 	watched := map[hosted.Store]*watchedStore{}
@@ -68,7 +70,7 @@ func (a *Account) Watch(ctx context.Context, n *node.Node, groups *hosted.List) 
 // watchedStore is what Watch remembers of a store.
 type watchedStore struct {
 	account *Account
-	node    *node.Node
+	node    *instance.Node
 	store   hosted.Store
 	// marks are of machine, oldest first.
 	machine *kvmachine.Machine
@@ -90,5 +92,6 @@ const memoryRetry = 200 * time.Millisecond
 
 // propose submits an entry without waiting, so that a store without a leader does not delay the others.
 func (w *watchedStore) propose(ctx context.Context, entry []byte) {
-	_, _ = w.store.Group().Append(ctx, node.AppendOptions{Forward: true, Async: true}, entry) // A failure is retried.
+	// A failure is retried.
+	_, _ = w.store.Group().Append(ctx, replica.AppendOptions{Forward: true, Async: true}, entry)
 }

@@ -9,13 +9,14 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
 	"github.com/ledgerkv/ledgerkv/internal/host/hosted"
+	"github.com/ledgerkv/ledgerkv/internal/node/replica"
 	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/node"
 )
 
 // OpenDeclared opens the declared groups in their order, and calls opened with each replica, or nil, before it
 // publishes that. It returns the indexes of the groups that the node is repairing, for OpenRepaired.
-func (o *Opener) OpenDeclared(opened func(*node.Group)) (repairing []int, _ error) {
+func (o *Opener) OpenDeclared(opened func(*replica.Group)) (repairing []int, _ error) {
 	var damaged []error
 	for i, s := range o.Groups.Declared() {
 		g := o.open(o.Host.Settings(i))

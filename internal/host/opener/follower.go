@@ -73,7 +73,7 @@ func (f *Follower) Run(context.Context) error {
 func (f *Follower) mayHaveWork() bool {
 	isStopped := func(g hosted.Group) bool { return g.Replica == nil || hosted.IsDropped(g.Replica) }
 	return len(f.failed) > 0 || slices.ContainsFunc(f.opener.Groups.All(), isStopped) ||
-		f.opener.Node.Internal().Finder.MayLackReplica()
+		f.opener.Node.Finder.MayLackReplica()
 }
 
 // Update removes the groups that have left the node, and tries to open those that belong there.

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/ledgerkv/ledgerkv/internal/host/hosted"
+	"github.com/ledgerkv/ledgerkv/internal/node/replica"
 	"github.com/ledgerkv/ledgerkv/node"
 )
 
@@ -17,7 +18,7 @@ func (o *Opener) recordSettings(ctx context.Context, s hosted.Store) error {
 }
 
 // logLeaders logs each change of a group's leader.
-func (o *Opener) logLeaders(ctx context.Context, g *node.Group) error {
+func (o *Opener) logLeaders(ctx context.Context, g *replica.Group) error {
 	log := o.Log.With("group", g.Name())
 	var last node.RoleState
 	for {

@@ -7,6 +7,9 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/host/hosted"
 	"github.com/ledgerkv/ledgerkv/internal/host/lifetime"
 	"github.com/ledgerkv/ledgerkv/internal/host/memory"
+	"github.com/ledgerkv/ledgerkv/internal/node/bridge"
+	"github.com/ledgerkv/ledgerkv/internal/node/instance"
+	"github.com/ledgerkv/ledgerkv/internal/node/replica"
 	"github.com/ledgerkv/ledgerkv/internal/serve/monitor"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/statemachine"
@@ -17,14 +20,14 @@ type Host interface {
 	// Settings returns the current settings of the declared group at index i, which a reload may have changed.
 	Settings(i int) hosted.Settings
 	// Attach returns the store of a group that has just been opened.
-	Attach(group *node.Group, s hosted.Settings) (hosted.Store, error)
+	Attach(group *replica.Group, s hosted.Settings) (hosted.Store, error)
 	// Addr returns the advertised address of one of the host's ports, or "".
 	Addr(endpoint string) string
 }
 
 // Opener opens the groups of one node. Set all fields.
 type Opener struct {
-	Node *node.Node
+	Node *instance.Node
 	// Settings are the node's options.
 	Settings *node.Options
 	// Factory opens the machines of the stores.
@@ -44,12 +47,12 @@ func (o *Opener) open(s hosted.Settings) hosted.Group {
 	return g
 }
 
-func (o *Opener) openReplica(s hosted.Settings) (group *node.Group, store hosted.Store, err error) {
+func (o *Opener) openReplica(s hosted.Settings) (group *replica.Group, store hosted.Store, err error) {
 	if s.Store {
 		s.Factory = o.Factory
 	}
 	o.Memory.SizeBuffers(&s.GroupOptions)
-	if group, err = o.Node.OpenGroup(s.GroupOptions); err != nil {
+	if group, err = o.Node.OpenGroup(bridge.GroupOptions(s.GroupOptions)); err != nil {
 		return nil, nil, err
 	}
 	o.Memory.ShareTail(group)
@@ -62,7 +65,7 @@ func (o *Opener) openReplica(s hosted.Settings) (group *node.Group, store hosted
 	return group, store, nil
 }
 
-func (o *Opener) attach(group *node.Group, s hosted.Settings) (hosted.Store, error) {
+func (o *Opener) attach(group *replica.Group, s hosted.Settings) (hosted.Store, error) {
 	store, err := o.Host.Attach(group, s)
 	if err != nil {
 		return nil, err

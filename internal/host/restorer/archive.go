@@ -18,6 +18,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/node"
+	nodemodel "github.com/ledgerkv/ledgerkv/node/model"
 	"github.com/ledgerkv/ledgerkv/raft"
 	"github.com/ledgerkv/ledgerkv/vfs"
 )
@@ -278,11 +279,11 @@ func (p *restorePlan) write(ctx context.Context, load func(node.RestoreOptions) 
 	return load(restore)
 }
 
-// begin is the plan's node.BeginFunc. The users are replaced in the log, before the directory can be opened, so that
+// begin is the plan's model.BeginFunc. The users are replaced in the log, before the directory can be opened, so that
 // every replica and every later backup has the change.
-func (p *restorePlan) begin(g node.HeldGroup, now, written time.Time) (node.FirstCommand, error) {
+func (p *restorePlan) begin(g node.HeldGroup, now, written time.Time) (nodemodel.FirstCommand, error) {
 	if !slices.Contains(p.stores, g.ID) {
-		return node.FirstCommand{}, nil
+		return nodemodel.FirstCommand{}, nil
 	}
 	first, err := RaiseRevision(now, written, 0, p.result.RevisionFloor)
 	first.Before = p.userCommands[g.ID]

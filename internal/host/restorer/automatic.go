@@ -12,6 +12,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
 	"github.com/ledgerkv/ledgerkv/internal/host/archiver"
+	"github.com/ledgerkv/ledgerkv/internal/node/instance"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
 	"github.com/ledgerkv/ledgerkv/node"
 )
@@ -26,7 +27,7 @@ type Automatic struct {
 	// Progress receives how far a restore has come, and nil when it ends.
 	Progress func(*fault.Progress)
 	// Node returns the node that was opened with the options.
-	Node func() *node.Node
+	Node func() *instance.Node
 }
 
 // DeclaredGroup is a group in the host's settings.
@@ -88,7 +89,9 @@ func (stoppedClock) Monotonic() node.Monotonic { return 0 }
 
 // restoreLatest verifies the archive's latest state and passes it to load. It does nothing at a first start.
 // founder is nil for a node without peers. Otherwise it is left to record the groups that other nodes will load.
-func (a *Automatic) restoreLatest(ctx context.Context, founder *node.Node, load func(node.RestoreOptions) error) error {
+func (a *Automatic) restoreLatest(
+	ctx context.Context, founder *instance.Node, load func(node.RestoreOptions) error,
+) error {
 	var nodes int
 	if founder != nil {
 		nodes = a.Inquiry.SpreadOver()
@@ -144,7 +147,7 @@ func (a *Automatic) restoreLatest(ctx context.Context, founder *node.Node, load 
 			}
 		}
 		setShare(postponed, shareOf(postponed, nodes))
-		founder.Internal().Loader.Postpone(postponed)
+		founder.Loader.Postpone(postponed)
 		plan.groups = slices.DeleteFunc(plan.groups, postpones)
 	}
 	return plan.write(ctx, func(backup node.RestoreOptions) error {

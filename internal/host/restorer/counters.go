@@ -92,7 +92,7 @@ func (l *Loader) planCounters(
 		}
 	}
 	// Commands beyond one entry of the catalog shut out release 0.12, and most counters have usually not moved.
-	if !l.Node.Internal().Loader.FitEntry(p.commands()) {
+	if !l.Node.Loader.FitEntry(p.commands()) {
 		if err := p.readRestored(ctx, g); err != nil && ctx.Err() == nil {
 			l.Log.Warn("the restored ID counters can't be read, so all are set", "group", name, "err", err)
 		}

@@ -21,12 +21,12 @@ func (l *Loader) checkReaders(
 ) error {
 	var asked catalog.Group
 	asked.ID = source.Group // The answer about the archive is the same for any group.
-	for _, n := range l.Node.Internal().Loader.State().Nodes {
+	for _, n := range l.Node.Loader.State().Nodes {
 		if n.Stays() && (definition.Replicas > 0 || n.Role == catalog.Voter) {
 			asked.Members.Members = append(asked.Members.Members, raft.Member{ID: n.ID})
 		}
 	}
-	answers := l.Node.Internal().Witness.AskForReplicas(ctx, &asked)
+	answers := l.Node.Witness.AskForReplicas(ctx, &asked)
 	var able int
 	var unable error
 	for _, m := range asked.Members.Members {
@@ -48,11 +48,11 @@ func (l *Loader) checkReaders(
 
 // checkRoom refuses a group that would not fit on the disks of its nodes.
 func (l *Loader) checkRoom(ctx context.Context, definition node.NewGroup, source catalog.Source) error {
-	groups := l.Node.Internal().Loader
+	groups := l.Node.Loader
 	g := &catalog.Group{Source: &source}
 	g.Machine = definition.Machine
 	g.SegmentSize = definition.SegmentSize
-	disks := l.Node.Internal().Witness.AskForDisks(ctx)
+	disks := l.Node.Witness.AskForDisks(ctx)
 	var withRoom int
 	var full error
 	for _, n := range groups.State().Nodes {

@@ -15,6 +15,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/witness"
 	"github.com/ledgerkv/ledgerkv/internal/host/archiver"
+	"github.com/ledgerkv/ledgerkv/internal/node/instance"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/node"
 )
@@ -33,7 +34,7 @@ var reloadPause = clock.Backoff{First: 500 * time.Millisecond, Max: 30 * time.Se
 // Loader loads the waiting groups that the catalog has planned for a node (docs/internals/adr/0023). Every host runs
 // one, so that a node without an archive says so. The exported fields are required.
 type Loader struct {
-	Node    *node.Node
+	Node    *instance.Node
 	Archive archiver.Options
 	Cluster string
 	// OnDisk is set if a store's engine keeps its keys on disk.
@@ -93,7 +94,7 @@ func (l *Loader) Run(ctx context.Context) {
 	l.failed = map[node.GroupID]failure{}
 	l.mu.Unlock()
 	l.archive.init(l.Archive.Reader(nil))
-	l.Node.Internal().Witness.DescribeReplicas(l.Describe)
+	l.Node.Witness.DescribeReplicas(l.Describe)
 	defer l.Problem(nil)
 	defer l.running.Wait()
 	if l.Archive.Storage != nil {
@@ -121,7 +122,7 @@ func (l *Loader) Run(ctx context.Context) {
 
 // update starts and cancels loads. It returns the node's answers, and whether any group waits.
 func (l *Loader) update(ctx context.Context, ended chan struct{}) (answers map[node.GroupID]answer, waiting bool) {
-	groups, self := l.Node.Internal().Loader, l.Node.ID()
+	groups, self := l.Node.Loader, l.Node.ID()
 	var d disk
 	if s := groups.State(); slices.ContainsFunc(s.Groups, func(g catalog.Group) bool { return g.Waits() }) {
 		d = l.measure(s) // before the lock, since a file system can hang
@@ -223,7 +224,7 @@ func (l *Loader) noteFailure(g *catalog.Group, err error) {
 
 // report tells the catalog the node's new answers, and the monitor its refusals.
 func (l *Loader) report(ctx context.Context, answers map[node.GroupID]answer) {
-	groups := l.Node.Internal().Loader
+	groups := l.Node.Loader
 	s := groups.State()
 	var refused []*catalog.Group
 	var news []answer

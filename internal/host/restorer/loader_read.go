@@ -137,7 +137,7 @@ func (l *Loader) store(ctx context.Context, g *catalog.Group, data archivedGroup
 		snapshot.ChunkSource = chunks
 		replica.Snapshot = &snapshot
 	}
-	err := l.Node.Internal().Loader.Load(ctx, g, replica)
+	err := l.Node.Loader.Load(ctx, g, replica)
 	if records.err != nil {
 		err = ReadError{err}
 	}

@@ -19,7 +19,7 @@ func (l *Loader) checkMemory(ctx context.Context, present *presentGroup, g archi
 	if !present.Machine || present.stalled { // The nodes have held the store to which a way back leads.
 		return nil
 	}
-	replicas := l.Node.Internal().Witness.AskForReplicas(ctx, present.Group)
+	replicas := l.Node.Witness.AskForReplicas(ctx, present.Group)
 	measured := false
 	for _, id := range slices.Sorted(maps.Keys(replicas)) {
 		room := replicas[id].Memory

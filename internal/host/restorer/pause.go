@@ -13,6 +13,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/archive"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/node"
+	nodemodel "github.com/ledgerkv/ledgerkv/node/model"
 )
 
 // This file decides whether a single restored store may run its jobs.
@@ -22,7 +23,7 @@ import (
 func (l *Loader) pausing(
 	ctx context.Context, r request, from *archive.Catalog, source catalog.Source, floor model.Revision, isStore bool,
 ) ([][]byte, error) {
-	groups := l.Node.Internal().Loader
+	groups := l.Node.Loader
 	switch {
 	case !isStore:
 		return nil, nil
@@ -79,8 +80,8 @@ func (l *Loader) rehearses(from *archive.Catalog) bool {
 }
 
 // beginThen adds commands to those of begin.
-func beginThen(begin node.BeginFunc, commands [][]byte) node.BeginFunc {
-	return func(g node.HeldGroup, now, written time.Time) (node.FirstCommand, error) {
+func beginThen(begin nodemodel.BeginFunc, commands [][]byte) nodemodel.BeginFunc {
+	return func(g node.HeldGroup, now, written time.Time) (nodemodel.FirstCommand, error) {
 		first, err := begin(g, now, written)
 		return then(first, commands...), err
 	}

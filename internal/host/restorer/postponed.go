@@ -18,7 +18,7 @@ import (
 func (l *Loader) findPostponed(ctx context.Context) {
 	for failed := false; ctx.Err() == nil; {
 		changed := l.Node.ClusterChanged()
-		if !l.Node.Internal().Loader.NeedsArchived() {
+		if !l.Node.Loader.NeedsArchived() {
 			select {
 			case <-changed:
 			case <-ctx.Done():
@@ -38,7 +38,7 @@ func (l *Loader) findPostponed(ctx context.Context) {
 }
 
 func (l *Loader) readPostponed(ctx context.Context) error {
-	groups := l.Node.Internal().Loader
+	groups := l.Node.Loader
 	restore, err := archiver.ReadSpread(ctx, l.Archive, uint64(l.Node.Timeline()))
 	if err != nil {
 		return err

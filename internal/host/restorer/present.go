@@ -36,7 +36,7 @@ func (p *presentGroup) id() node.GroupID {
 
 // checkName returns the group that a request replaces, or nil if the name is free.
 func (l *Loader) checkName(ctx context.Context, r request) (*presentGroup, error) {
-	groups := l.Node.Internal().Loader
+	groups := l.Node.Loader
 	if !r.Replace {
 		return nil, groups.Check(ctx, r.Name)
 	}

@@ -119,7 +119,7 @@ func (l *Loader) gatherFacts(
 	ctx context.Context, c *archive.Catalog, chosen choice, r request, last *lastMembers,
 ) (f groupFacts, err error) {
 	f.GroupRestore = r.GroupRestore
-	s := l.Node.Internal().Loader.State()
+	s := l.Node.Loader.State()
 	names := map[raft.GroupID]string{}
 	for _, series := range c.Series {
 		for _, g := range series.Groups {

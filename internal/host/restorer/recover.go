@@ -9,11 +9,14 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
+	"github.com/ledgerkv/ledgerkv/internal/node/controller"
+	"github.com/ledgerkv/ledgerkv/internal/node/instance"
 	"github.com/ledgerkv/ledgerkv/internal/store/image"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/node"
+	nodemodel "github.com/ledgerkv/ledgerkv/node/model"
 	"github.com/ledgerkv/ledgerkv/raft"
 	"github.com/ledgerkv/ledgerkv/snapshot"
 	"github.com/ledgerkv/ledgerkv/statemachine"
@@ -33,21 +36,23 @@ type RecoverOptions struct {
 
 // Recover turns a survivor's directory into a one-node cluster, and raises the revisions of its stores; see
 // kv.Recover. checkpoints reads the snapshots that are checkpoints of an engine.
-func Recover(ctx context.Context, opts RecoverOptions, checkpoints statemachine.Checkpointer) (*node.Recovery, error) {
-	return node.Recover(ctx, node.RecoverOptions{
+func Recover(
+	ctx context.Context, opts RecoverOptions, checkpoints statemachine.Checkpointer,
+) (*nodemodel.Recovery, error) {
+	return controller.Recover(ctx, controller.RecoverOptions{
 		Dir: opts.Dir, Others: opts.Others, DryRun: opts.DryRun, AcceptDamage: opts.AcceptDamage,
 		TrustClock: opts.MinRevision != 0, Applied: appliedInEngines, Rehearsal: opts.Rehearsal,
 		Checkpointer: checkpoints,
-		Begin: func(g node.HeldGroup, now, written time.Time) (node.FirstCommand, error) {
+		Begin: func(g node.HeldGroup, now, written time.Time) (nodemodel.FirstCommand, error) {
 			found := machineEvidence{checkpoints: checkpoints, written: written}
 			for _, dir := range append([]string{opts.Dir}, opts.Others...) {
 				if err := found.read(ctx, dir, g.ID); err != nil {
-					return node.FirstCommand{}, err
+					return nodemodel.FirstCommand{}, err
 				}
 			}
 			isStore := !slices.Contains(opts.Machines, g.Name)
 			if err := found.check(isStore); err != nil || !isStore {
-				return node.FirstCommand{}, err
+				return nodemodel.FirstCommand{}, err
 			}
 			first, err := RaiseRevision(now, written, found.revision, opts.MinRevision)
 			if opts.Rehearsal {
@@ -96,9 +101,9 @@ func (e *machineEvidence) check(isStore bool) error {
 	return nil
 }
 
-// read adds the evidence from a survivor's replica. It ignores damage, which node.Recover reports.
+// read adds the evidence from a survivor's replica. It ignores damage, which kv.Recover reports.
 func (e *machineEvidence) read(ctx context.Context, nodeDir string, id node.GroupID) error {
-	files, err := node.View(fs.ReadOnly, nodeDir)
+	files, err := instance.View(fs.ReadOnly, nodeDir)
 	if err != nil {
 		files = fs.ReadOnly
 	}

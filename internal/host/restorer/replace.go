@@ -9,6 +9,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
 	"github.com/ledgerkv/ledgerkv/node"
+	"github.com/ledgerkv/ledgerkv/node/model"
 )
 
 // This file is the caller's side of a replacement (docs/internals/adr/0023): it records the hidden group, waits while
@@ -18,9 +19,9 @@ import (
 // no more writes. After any error but ErrUncertain, this call has not touched the present group, and never will.
 func (l *Loader) replace(
 	ctx context.Context, present *presentGroup, g node.NewGroup, source catalog.Source, trustClock bool,
-	begin node.BeginFunc, counters *counterPlan,
+	begin model.BeginFunc, counters *counterPlan,
 ) (node.GroupID, error) {
-	groups := l.Node.Internal().Loader
+	groups := l.Node.Loader
 	call := groups.Replace(present.ID, trustClock, begin)
 	hold := counters.hold
 	defer call.End(ctx)
@@ -121,7 +122,7 @@ func reportLoading(ctx context.Context, g *catalog.Group) (step string) {
 // awaitStop waits until a replaced group can commit no more writes.
 func (l *Loader) awaitStop(ctx context.Context, id node.GroupID) error {
 	for {
-		s := l.Node.Internal().Loader.State()
+		s := l.Node.Loader.State()
 		old := s.Created(id)
 		if s.Stopped(old) {
 			return nil

@@ -37,7 +37,7 @@ type stallError struct{ error }
 
 // checkServing returns nil if a group serves, and otherwise a stallError or errNoAnswer.
 func (l *Loader) checkServing(ctx context.Context, g *catalog.Group) error {
-	replicas := l.Node.Internal().Witness.AskForReplicas(ctx, g)
+	replicas := l.Node.Witness.AskForReplicas(ctx, g)
 	if len(replicas) == 0 {
 		return errNoAnswer
 	}
@@ -56,7 +56,7 @@ func (l *Loader) checkServing(ctx context.Context, g *catalog.Group) error {
 // awaitServing waits until a group serves. Once the time is up, it returns the error of checkServing.
 func (l *Loader) awaitServing(ctx context.Context, id node.GroupID, limit time.Duration) error {
 	for began := time.Now(); ; {
-		g := l.Node.Internal().Loader.State().Created(id)
+		g := l.Node.Loader.State().Created(id)
 		if g == nil || g.Dropped {
 			return node.ErrGroupDropped
 		}

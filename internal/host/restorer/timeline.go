@@ -9,19 +9,20 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/node"
+	nodemodel "github.com/ledgerkv/ledgerkv/node/model"
 )
 
 // beginStores makes each store begin a new timeline by raising its revision. The node compares the
 // clock with the log, and the machine never lowers a revision, so the state need not be loaded.
-func beginStores(minimum model.Revision) node.BeginFunc {
-	return func(_ node.HeldGroup, now, written time.Time) (node.FirstCommand, error) {
+func beginStores(minimum model.Revision) nodemodel.BeginFunc {
+	return func(_ node.HeldGroup, now, written time.Time) (nodemodel.FirstCommand, error) {
 		return RaiseRevision(now, written, 0, minimum)
 	}
 }
 
 // then appends commands to a store's first ones. A write must follow the raise, or it would take a revision that the
 // lost history may have had.
-func then(first node.FirstCommand, commands ...[]byte) node.FirstCommand {
+func then(first nodemodel.FirstCommand, commands ...[]byte) nodemodel.FirstCommand {
 	first.Before = slices.Clip(first.Before)
 	for _, command := range commands {
 		first.Before = append(first.Before, first.Body)
@@ -47,7 +48,7 @@ func pauseUntilTakeover(source string, floor model.Revision) [][]byte {
 }
 
 // RaiseRevision returns a store's first command in a new timeline; see revisions.Floor.
-func RaiseRevision(now, written time.Time, known, minimum model.Revision) (node.FirstCommand, error) {
+func RaiseRevision(now, written time.Time, known, minimum model.Revision) (nodemodel.FirstCommand, error) {
 	floor, err := revisions.Floor(now, written, known, minimum)
-	return node.FirstCommand{Format: kvmachine.FormatRaise, Body: kvmachine.AppendRaise(nil, floor)}, err
+	return nodemodel.FirstCommand{Format: kvmachine.FormatRaise, Body: kvmachine.AppendRaise(nil, floor)}, err
 }

@@ -86,7 +86,7 @@ func (r *Router) KnownID(name string) (id uint64) {
 	if found, ok := known.ids.Load(name); ok {
 		return found.(uint64)
 	}
-	named := n.Internal().Finder.Named(name)
+	named := n.Finder.Named(name)
 	for _, g := range named {
 		if g.Placement != nil { // The IDs of declared groups are the user's choice, so a higher one means nothing.
 			id = max(id, uint64(g.ID))
@@ -156,7 +156,7 @@ func (r *Router) dial(ctx context.Context, address string) (net.Conn, error) {
 	for _, p := range n.Peers() {
 		known = append(known, p.ID)
 	}
-	for _, member := range n.Internal().Finder.Nodes() { // A removed node has no peers, but still has its catalog.
+	for _, member := range n.Finder.Nodes() { // A removed node has no peers, but still has its catalog.
 		known = append(known, member.ID)
 	}
 	for _, id := range known {

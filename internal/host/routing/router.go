@@ -116,7 +116,7 @@ func (r *Router) Reach(ctx context.Context, name string, id uint64) error {
 		return err
 	}
 	// This also waits for the peers of a node that has just started, which announce their ports as they connect.
-	finder := n.Internal().Finder
+	finder := n.Finder
 	err = finder.CatchUp(ctx)
 	named := finder.Named(name)
 	i := slices.IndexFunc(named, func(g node.ClusterGroup) bool { return id == 0 || uint64(g.ID) == id })

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/host/handover"
-	"github.com/ledgerkv/ledgerkv/node"
+	"github.com/ledgerkv/ledgerkv/internal/node/instance"
 )
 
 // callerTimeout is how long Close waits for the calls of WhileOpen.
@@ -62,7 +62,7 @@ func (r *Runner) Close() error {
 	r.Life.CancelJobs() // not earlier, because the archiver is one of the jobs
 	errs := []error{uncopied, unarchived, r.Ports.Close()}
 	if n != nil {
-		errs = append(errs, n.Close(), n.Internal().Succession.Close())
+		errs = append(errs, n.Close(), n.Succession.Close())
 	}
 	// These waits follow the node's Close, which ends the calls that callers and jobs may be blocked in.
 	if !r.Life.AwaitCallers(context.Background(), callersDue) {
@@ -80,7 +80,7 @@ func (r *Runner) Close() error {
 }
 
 // leave hands over the node's votes. The backups go on meanwhile, as that can take long.
-func (r *Runner) leave(n *node.Node) error {
+func (r *Runner) leave(n *instance.Node) error {
 	leaving, stop := context.WithCancel(r.Life.Graceful())
 	defer stop()
 	if r.archiver != nil {
@@ -131,7 +131,7 @@ func (r *Runner) closeSessions() {
 
 // drainAndDisconnect finishes the writes in flight, and ends the calls of Host.DB to other nodes for good. A host that
 // starts over must keep those.
-func (r *Runner) drainAndDisconnect(n *node.Node) {
+func (r *Runner) drainAndDisconnect(n *instance.Node) {
 	ctx, cancel := context.WithTimeout(r.Life.Graceful(), handover.WritesTimeout)
 	defer cancel()
 	var handles sync.WaitGroup

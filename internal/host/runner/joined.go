@@ -10,16 +10,17 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/base/clock"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/internal/host/hosted"
+	"github.com/ledgerkv/ledgerkv/internal/node/instance"
 	"github.com/ledgerkv/ledgerkv/node"
 )
 
 // WaitJoined implements kv.Host.WaitJoined. REQUIRES: a node was opened.
 func (r *Runner) WaitJoined(ctx context.Context) error {
-	return r.acrossNodes(ctx, func(n *node.Node) error { return r.waitJoined(ctx, n) })
+	return r.acrossNodes(ctx, func(n *instance.Node) error { return r.waitJoined(ctx, n) })
 }
 
 // acrossNodes calls wait with the host's node, and again with the next one if the host starts over meanwhile.
-func (r *Runner) acrossNodes(ctx context.Context, wait func(*node.Node) error) error {
+func (r *Runner) acrossNodes(ctx context.Context, wait func(*instance.Node) error) error {
 	for {
 		if !r.startingOver.Load() {
 			n := r.Life.Node()
@@ -37,7 +38,7 @@ func (r *Runner) acrossNodes(ctx context.Context, wait func(*node.Node) error) e
 	}
 }
 
-func (r *Runner) waitJoined(ctx context.Context, n *node.Node) error {
+func (r *Runner) waitJoined(ctx context.Context, n *instance.Node) error {
 	if err := n.WaitJoined(ctx); err != nil {
 		return err
 	}

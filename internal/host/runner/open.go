@@ -10,6 +10,9 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
 	"github.com/ledgerkv/ledgerkv/internal/host/engines"
 	"github.com/ledgerkv/ledgerkv/internal/host/opener"
+	"github.com/ledgerkv/ledgerkv/internal/node/bridge"
+	"github.com/ledgerkv/ledgerkv/internal/node/config"
+	"github.com/ledgerkv/ledgerkv/internal/node/instance"
 	"github.com/ledgerkv/ledgerkv/node"
 )
 
@@ -33,11 +36,11 @@ func (r *Runner) open() error {
 	if r.Life.Closing().Err() != nil {
 		return node.ErrClosed
 	}
-	return r.openWith(node.Open)
+	return r.openWith(instance.Open)
 }
 
 // openWith opens a node and its groups. REQUIRES: opening.
-func (r *Runner) openWith(open func(node.Options) (*node.Node, error)) error {
+func (r *Runner) openWith(open func(config.Options) (*instance.Node, error)) error {
 	o, err := r.openNode(open)
 	if err != nil {
 		return err
@@ -52,8 +55,8 @@ func (r *Runner) openWith(open func(node.Options) (*node.Node, error)) error {
 }
 
 // openNode opens a node and makes it the current one. It returns what opens the node's groups.
-func (r *Runner) openNode(open func(node.Options) (*node.Node, error)) (*opener.Opener, error) {
-	opts := *r.Settings
+func (r *Runner) openNode(open func(config.Options) (*instance.Node, error)) (*opener.Opener, error) {
+	opts := bridge.Options(*r.Settings)
 	if err := r.Archive.PrepareNode(&opts); err != nil {
 		return nil, err
 	}
@@ -86,7 +89,7 @@ func (r *Runner) openNode(open func(node.Options) (*node.Node, error)) (*opener.
 }
 
 // newFactory returns the engines of the node that is about to be opened with settings.
-func (r *Runner) newFactory(settings *node.Options) *engines.Factory {
+func (r *Runner) newFactory(settings *config.Options) *engines.Factory {
 	opts := engines.Options{Kind: r.Engine, Dir: filepath.Join(settings.Dir, datadir.EnginesDir), Logger: r.Log}
 	r.Memory.SizeEngines(&opts)
 	opts.Disk, _ = settings.FS.(engines.Disk)

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/host/engines"
-	"github.com/ledgerkv/ledgerkv/node"
+	"github.com/ledgerkv/ledgerkv/internal/node/replica"
 )
 
 // This file has the steps of Close that only serve the next start.
@@ -38,8 +38,8 @@ func (r *Runner) snapshotForRestart() {
 	}
 }
 
-func takeSnapshot(ctx context.Context, g *node.Group) error {
-	export, err := g.Internal().Export(ctx)
+func takeSnapshot(ctx context.Context, g *replica.Group) error {
+	export, err := g.Export(ctx)
 	if err != nil {
 		return err
 	}

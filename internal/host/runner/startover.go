@@ -12,6 +12,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/base/clock"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
 	"github.com/ledgerkv/ledgerkv/internal/host/handover"
+	"github.com/ledgerkv/ledgerkv/internal/node/instance"
 	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/statemachine"
@@ -47,15 +48,15 @@ func (r *Runner) StartOver(reason string) {
 		}
 		r.Life.EndGraceful() // No node is left to shut down.
 		r.beginClosingNode()
-		return errors.Join(err, r.closeNode(), r.Life.Node().Internal().Succession.Close())
+		return errors.Join(err, r.closeNode(), r.Life.Node().Succession.Close())
 	})
 }
 
 // replaceNode does the work of StartOver. REQUIRES: opening.
 func (r *Runner) replaceNode(reason string) error {
 	old := r.Life.Node()
-	succession := old.Internal().Succession
-	setsAside := !old.Internal().Loader.WasInterrupted()
+	succession := old.Succession
+	setsAside := !old.Loader.WasInterrupted()
 	r.beginClosingNode()
 	succession.Retire(old, r.Groups.Declares)
 	if setsAside {
@@ -96,8 +97,8 @@ func (r *Runner) closeRetired() {
 	r.Groups.ForgetCreated()
 }
 
-func (r *Runner) setAside(old *node.Node) error {
-	if err := old.Internal().Succession.SetAside(old); err != nil || r.Settings.FS == nil {
+func (r *Runner) setAside(old *instance.Node) error {
+	if err := old.Succession.SetAside(old); err != nil || r.Settings.FS == nil {
 		return err
 	}
 	err := r.factory.Discard() // Pebble's files may be on another file system, where they have not moved.

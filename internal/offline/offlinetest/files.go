@@ -13,6 +13,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/base/disk"
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
+	"github.com/ledgerkv/ledgerkv/internal/node/admission"
 	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/node"
 )
@@ -67,7 +68,7 @@ func (c *Chunks) Next() ([]byte, error) {
 // WholeLogs returns the replicas of the stopped node in "data", without snapshots. Their Records are *Chunks, with
 // one record in each chunk.
 func WholeLogs(t *testing.T, d *disk.Disk) (replicas []node.ReplicaData) {
-	id, err := node.ReadIdentity(d, "data")
+	id, err := admission.ReadIdentity(d, "data")
 	require.NoError(t, err)
 	for _, g := range id.Groups {
 		in, err := ledger.Inspect(d, datadir.Replica("data", g.ID))

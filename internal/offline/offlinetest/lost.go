@@ -17,6 +17,9 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/base/clock"
 	"github.com/ledgerkv/ledgerkv/internal/base/disk"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
+	"github.com/ledgerkv/ledgerkv/internal/node/config"
+	"github.com/ledgerkv/ledgerkv/internal/node/instance"
+	"github.com/ledgerkv/ledgerkv/internal/node/replica"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/node/transport"
 	"github.com/ledgerkv/ledgerkv/raft"
@@ -82,7 +85,7 @@ func RunWith(t *testing.T, opts Options, test func(t *testing.T, c *Lost)) {
 				return nil
 			}
 		}
-		var nodes []*node.Node
+		var nodes []*instance.Node
 		for i, name := range names {
 			nodes = append(nodes, c.open(c.options(name, disks[i])))
 		}
@@ -103,7 +106,7 @@ func RunWith(t *testing.T, opts Options, test func(t *testing.T, c *Lost)) {
 	})
 }
 
-func (c *Lost) fill(nodes []*node.Node) {
+func (c *Lost) fill(nodes []*instance.Node) {
 	for _, n := range nodes {
 		require.NoError(c.t, n.WaitAdmitted(c.t.Context()))
 	}
@@ -122,13 +125,13 @@ func (c *Lost) fill(nodes []*node.Node) {
 }
 
 // append commits an entry on whichever of the nodes leads the group, once one does.
-func (c *Lost) append(group, body string, nodes ...*node.Node) node.Proposed {
+func (c *Lost) append(group, body string, nodes ...*instance.Node) node.Proposed {
 	c.t.Helper()
 	ctx, cancel := context.WithTimeout(c.t.Context(), time.Minute)
 	defer cancel()
 	for {
 		for _, n := range nodes {
-			out, err := n.Group(group).Append(ctx, node.AppendOptions{}, []byte(body))
+			out, err := n.Group(group).Append(ctx, replica.AppendOptions{}, []byte(body))
 			if !errors.As(err, new(*raft.NotLeaderError)) {
 				require.NoError(c.t, err)
 				return out.Proposed
@@ -138,8 +141,8 @@ func (c *Lost) append(group, body string, nodes ...*node.Node) node.Proposed {
 	}
 }
 
-func (c *Lost) options(name node.NodeID, d *disk.Disk) node.Options {
-	opts := node.Options{
+func (c *Lost) options(name node.NodeID, d *disk.Disk) config.Options {
+	opts := config.Options{
 		Dir: "data", ID: name, FS: d, Transport: c.network.Transport(name), Clock: Clock{},
 		Logger: slog.New(slog.DiscardHandler), Format: c.opts.Format,
 	}
@@ -149,19 +152,19 @@ func (c *Lost) options(name node.NodeID, d *disk.Disk) node.Options {
 	return opts
 }
 
-func (c *Lost) open(opts node.Options) *node.Node {
+func (c *Lost) open(opts config.Options) *instance.Node {
 	c.t.Helper()
-	n, err := node.Open(opts)
+	n, err := instance.Open(opts)
 	require.NoError(c.t, err)
 	c.t.Cleanup(func() { _ = n.Close() }) // A test that closes it checks the error.
-	machine := node.GroupOptions{
+	machine := config.GroupOptions{
 		ID: groupIDs["kv"], Name: "kv", SegmentSize: 1 << 16, Factory: Lists{}, ImageEveryEntries: 15,
 	}
 	if c.opts.Checkpoints {
 		machine.Factory = Lists{FS: opts.FS}
 		machine.KeepBytes = 1
 	}
-	for _, g := range []node.GroupOptions{machine, {ID: groupIDs["log"], Name: "log", SegmentSize: 1 << 16}} {
+	for _, g := range []config.GroupOptions{machine, {ID: groupIDs["log"], Name: "log", SegmentSize: 1 << 16}} {
 		_, err := n.OpenGroup(g)
 		require.NoError(c.t, err)
 	}
@@ -169,10 +172,10 @@ func (c *Lost) open(opts node.Options) *node.Node {
 }
 
 // NodeOptions returns the options with which n1 has run, for Disk.
-func (c *Lost) NodeOptions() node.Options { return c.options("n1", c.Disk) }
+func (c *Lost) NodeOptions() config.Options { return c.options("n1", c.Disk) }
 
 // Start runs n1 on Disk until the test ends, with the options as changed by edit.
-func (c *Lost) Start(edit ...func(*node.Options)) *node.Node {
+func (c *Lost) Start(edit ...func(*config.Options)) *instance.Node {
 	c.t.Helper()
 	opts := c.NodeOptions()
 	for _, f := range edit {
@@ -201,7 +204,7 @@ func (c *Lost) Snapshots(dir string) (paths []string) {
 
 // Serves starts n1, and checks that it commits entries by itself. Its machine must have the first applied entries,
 // and its log those in [from, to) at their positions.
-func (c *Lost) Serves(applied, from, to int) *node.Node {
+func (c *Lost) Serves(applied, from, to int) *instance.Node {
 	c.t.Helper()
 	n := c.Start()
 	c.append("kv", "new", n)

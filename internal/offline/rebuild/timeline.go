@@ -25,7 +25,7 @@ type FirstCommand struct {
 	Before [][]byte
 }
 
-// BeginFunc returns a group's first command, as node.BeginFunc does.
+// BeginFunc returns a group's first command, as model.BeginFunc does.
 type BeginFunc func(g datadir.Group, now, written time.Time) (FirstCommand, error)
 
 // Timeline is what all groups of a new timeline have in common.

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/disk"
+	"github.com/ledgerkv/ledgerkv/internal/node/controller"
 	"github.com/ledgerkv/ledgerkv/internal/offline/offlinetest"
 	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -23,16 +24,16 @@ func TestARecoveryReadsTheCheckpointOfAnySurvivor(t *testing.T) {
 		log, err := ledger.Inspect(c.Disk, offlinetest.GroupDir("data", "kv"))
 		require.NoError(t, err)
 		require.NotZero(t, log.Base.ID.Index, "the log alone must not be enough")
-		refuses(t, c, node.RecoverOptions{AcceptDamage: true}, "nothing was changed")
+		refuses(t, c, controller.RecoverOptions{AcceptDamage: true}, "nothing was changed")
 
 		damaged := c.Disk.Clone()
-		_, err = recoverFrom(t, c, node.RecoverOptions{Checkpointer: offlinetest.Lists{FS: c.Disk}})
+		_, err = recoverFrom(t, c, controller.RecoverOptions{Checkpointer: offlinetest.Lists{FS: c.Disk}})
 		require.NoError(t, err)
 		require.NoError(t, c.Serves(40, 0, 40).Close())
 
 		c.Disk = damaged
 		require.NoError(t, c.Disk.Flip(path.Join(checkpoints[0], offlinetest.CheckpointFile), 100, 1))
-		opts := node.RecoverOptions{Checkpointer: offlinetest.Lists{FS: c.Disk}}
+		opts := controller.RecoverOptions{Checkpointer: offlinetest.Lists{FS: c.Disk}}
 		refuses(t, c, opts, node.ErrDamageNotAccepted.Error())
 		opts.Others = []string{"n2"}
 		_, err = recoverFrom(t, c, opts)
@@ -69,7 +70,7 @@ func TestARecoveryAfterAPowerCutDuringACheckpointLosesNothing(t *testing.T) {
 		for _, cut := range cuts {
 			t.Logf("the power fails before %v of %s", cut.op.Kind, cut.op.Path)
 			c.Disk = cut.left
-			report, err := recoverFrom(t, c, node.RecoverOptions{Checkpointer: offlinetest.Lists{FS: c.Disk}})
+			report, err := recoverFrom(t, c, controller.RecoverOptions{Checkpointer: offlinetest.Lists{FS: c.Disk}})
 			require.NoError(t, err)
 			kept := map[string]int{}
 			for _, g := range report.Groups {

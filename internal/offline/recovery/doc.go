@@ -1,5 +1,5 @@
 // Package recovery turns the stopped survivors of a cluster that has lost its quorum into a new cluster of
-// one node (docs/internals/adr/0012). It implements node.Recover.
+// one node (docs/internals/adr/0012). It implements kv.Recover.
 //
 // [Run] reads all survivors (survey.go), decides where each group continues
 // (choice.go), and then changes the directory in these steps:

@@ -37,7 +37,7 @@ type Options struct {
 	Checkpointer statemachine.Checkpointer
 }
 
-// Report describes the new cluster. Its public form is node.Recovery.
+// Report describes the new cluster. Its public form is model.Recovery.
 type Report struct {
 	Node     raft.NodeID
 	Timeline raft.Term

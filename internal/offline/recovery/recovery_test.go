@@ -10,22 +10,28 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/base/disk"
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
+	"github.com/ledgerkv/ledgerkv/internal/node/bridge"
+	"github.com/ledgerkv/ledgerkv/internal/node/config"
+	"github.com/ledgerkv/ledgerkv/internal/node/controller"
+	"github.com/ledgerkv/ledgerkv/internal/node/instance"
+	"github.com/ledgerkv/ledgerkv/internal/node/replica"
 	"github.com/ledgerkv/ledgerkv/internal/offline/offlinetest"
 	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/node"
+	"github.com/ledgerkv/ledgerkv/node/model"
 )
 
 var logGroupFile = offlinetest.GroupDir("data", "log") + "/GROUP"
 
-// recoverFrom recovers n1 through node.Recover, which is the public form of Run.
-func recoverFrom(t *testing.T, c *offlinetest.Lost, opts node.RecoverOptions) (*node.Recovery, error) {
+// recoverFrom recovers n1 through kv.Recover, which is the public form of Run.
+func recoverFrom(t *testing.T, c *offlinetest.Lost, opts controller.RecoverOptions) (*model.Recovery, error) {
 	opts.Dir = "data"
 	opts.FS = c.Disk
-	return node.Recover(t.Context(), opts)
+	return controller.Recover(t.Context(), opts)
 }
 
 // refuses checks that a recovery fails and changes nothing.
-func refuses(t *testing.T, c *offlinetest.Lost, opts node.RecoverOptions, because string) {
+func refuses(t *testing.T, c *offlinetest.Lost, opts controller.RecoverOptions, because string) {
 	t.Helper()
 	offlinetest.Unchanged(t, c.Disk, ".", func() {
 		_, err := recoverFrom(t, c, opts)
@@ -35,10 +41,10 @@ func refuses(t *testing.T, c *offlinetest.Lost, opts node.RecoverOptions, becaus
 
 func TestADryRunReportsWhatARecoveryKeeps(t *testing.T) {
 	offlinetest.Run(t, func(t *testing.T, c *offlinetest.Lost) {
-		var dry, report *node.Recovery
+		var dry, report *model.Recovery
 		var err error
 		offlinetest.Unchanged(t, c.Disk, ".", func() {
-			dry, err = recoverFrom(t, c, node.RecoverOptions{Others: []string{"n2"}, DryRun: true})
+			dry, err = recoverFrom(t, c, controller.RecoverOptions{Others: []string{"n2"}, DryRun: true})
 		})
 		require.NoError(t, err)
 		for _, g := range dry.Groups {
@@ -47,7 +53,7 @@ func TestADryRunReportsWhatARecoveryKeeps(t *testing.T) {
 			require.Empty(t, g.Lost)
 		}
 		offlinetest.Unchanged(t, c.Disk, "n2", func() {
-			report, err = recoverFrom(t, c, node.RecoverOptions{Others: []string{"n2"}})
+			report, err = recoverFrom(t, c, controller.RecoverOptions{Others: []string{"n2"}})
 		})
 		require.NoError(t, err)
 		require.Equal(t, dry, report)
@@ -63,7 +69,7 @@ func TestARecoveryFillsDamageFromOtherSurvivors(t *testing.T) {
 				c.Damage("n2", group, i-1)
 			}
 		}
-		report, err := recoverFrom(t, c, node.RecoverOptions{Others: []string{"n2"}})
+		report, err := recoverFrom(t, c, controller.RecoverOptions{Others: []string{"n2"}})
 		require.NoError(t, err)
 		require.Contains(t, strings.Join(report.Notes, "\n"), "is kept in data/replaced")
 		_, err = c.Serves(40, 0, 40).Group("kv").Ledger().Record(c.Entries["kv"][5].Index)
@@ -93,8 +99,8 @@ func TestARecoveryGivesUpDamagedDataOnlyWithConsent(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			offlinetest.Run(t, func(t *testing.T, c *offlinetest.Lost) {
 				x.harm(c)
-				refuses(t, c, node.RecoverOptions{}, x.because)
-				_, err := recoverFrom(t, c, node.RecoverOptions{AcceptDamage: true})
+				refuses(t, c, controller.RecoverOptions{}, x.because)
+				_, err := recoverFrom(t, c, controller.RecoverOptions{AcceptDamage: true})
 				require.NoError(t, err)
 				c.Serves(x.applied, x.from, x.to)
 			})
@@ -104,16 +110,16 @@ func TestARecoveryGivesUpDamagedDataOnlyWithConsent(t *testing.T) {
 
 func TestARecoveryNeedsNoEntriesThatAnIntactSnapshotCovers(t *testing.T) {
 	// From RetainFormat on, the state may refer to such entries, so the operator has to give them up.
-	for format, mayRefer := range map[uint32]bool{datadir.RetainFormat - 1: false, node.HighestFormat: true} {
+	for format, mayRefer := range map[uint32]bool{datadir.RetainFormat - 1: false, config.HighestFormat: true} {
 		offlinetest.RunWith(t, offlinetest.Options{Format: format}, func(t *testing.T, c *offlinetest.Lost) {
 			c.Damage("data", "kv", 3)
 			snapshots := c.Snapshots("data")
 			require.Len(t, snapshots, 2)
 			require.NoError(t, c.Disk.Flip(snapshots[1], 20_000, 1))
 			if mayRefer {
-				refuses(t, c, node.RecoverOptions{}, "the state has their effect")
+				refuses(t, c, controller.RecoverOptions{}, "the state has their effect")
 			}
-			_, err := recoverFrom(t, c, node.RecoverOptions{AcceptDamage: mayRefer})
+			_, err := recoverFrom(t, c, controller.RecoverOptions{AcceptDamage: mayRefer})
 			require.NoError(t, err)
 			c.Serves(40, 0, 40)
 		})
@@ -123,10 +129,10 @@ func TestARecoveryNeedsNoEntriesThatAnIntactSnapshotCovers(t *testing.T) {
 func TestARecoveryTakesAGroupThatOnlyAnotherSurvivorHas(t *testing.T) {
 	offlinetest.Run(t, func(t *testing.T, c *offlinetest.Lost) {
 		require.NoError(t, c.Disk.RemoveAll(offlinetest.GroupDir("data", "log")))
-		report, err := recoverFrom(t, c, node.RecoverOptions{DryRun: true})
+		report, err := recoverFrom(t, c, controller.RecoverOptions{DryRun: true})
 		require.NoError(t, err)
 		require.Contains(t, report.Notes[0], `no survivor has the directory of group "log"`)
-		report, err = recoverFrom(t, c, node.RecoverOptions{Others: []string{"n2"}})
+		report, err = recoverFrom(t, c, controller.RecoverOptions{Others: []string{"n2"}})
 		require.NoError(t, err)
 		require.EqualValues(t, "n2", report.Groups[1].From)
 		c.Serves(40, 0, 40)
@@ -137,30 +143,30 @@ func TestARecoveryRefusesWrongInput(t *testing.T) {
 	offlinetest.Run(t, func(t *testing.T, c *offlinetest.Lost) {
 		for dir, cluster := range map[string]string{"unrelated": "", "older": "", "renamed": "other"} {
 			opts := node.Options{Dir: dir, Cluster: cluster, FS: c.Disk, Logger: c.NodeOptions().Logger}
-			n, err := node.Open(opts)
+			n, err := instance.Open(bridge.Options(opts))
 			require.NoError(t, err)
-			g, err := n.OpenGroup(node.GroupOptions{ID: 2, Name: "log", SegmentSize: 1 << 16})
+			g, err := n.OpenGroup(bridge.GroupOptions(node.GroupOptions{ID: 2, Name: "log", SegmentSize: 1 << 16}))
 			require.NoError(t, err)
 			time.Sleep(time.Second)
-			_, err = g.Append(t.Context(), node.AppendOptions{}, []byte("foreign"))
+			_, err = g.Append(t.Context(), replica.AppendOptions{}, []byte("foreign"))
 			require.NoError(t, err)
 			require.NoError(t, n.Close())
 		}
 		require.NoError(t, c.Disk.RemoveAll("older/CLUSTER")) // Releases before 0.4 have no cluster ID.
 		require.NoError(t, c.Disk.RemoveAll("older/catalog"))
-		refuses(t, c, node.RecoverOptions{Others: []string{"unrelated"}}, "belong to different clusters")
-		refuses(t, c, node.RecoverOptions{Others: []string{"older"}}, "no member in common")
-		refuses(t, c, node.RecoverOptions{Others: []string{"renamed"}}, "clusters with different names")
-		refuses(t, c, node.RecoverOptions{Others: []string{"missing"}}, "is not a node's directory")
-		refuses(t, c, node.RecoverOptions{Others: []string{"./data"}}, "is given twice")
+		refuses(t, c, controller.RecoverOptions{Others: []string{"unrelated"}}, "belong to different clusters")
+		refuses(t, c, controller.RecoverOptions{Others: []string{"older"}}, "no member in common")
+		refuses(t, c, controller.RecoverOptions{Others: []string{"renamed"}}, "clusters with different names")
+		refuses(t, c, controller.RecoverOptions{Others: []string{"missing"}}, "is not a node's directory")
+		refuses(t, c, controller.RecoverOptions{Others: []string{"./data"}}, "is given twice")
 		early := offlinetest.Clock{Behind: time.Hour}
-		refuses(t, c, node.RecoverOptions{Clock: early}, "set the clock")
-		_, err := recoverFrom(t, c, node.RecoverOptions{Clock: early, TrustClock: true, DryRun: true})
+		refuses(t, c, controller.RecoverOptions{Clock: early}, "set the clock")
+		_, err := recoverFrom(t, c, controller.RecoverOptions{Clock: early, TrustClock: true, DryRun: true})
 		require.NoError(t, err)
 
 		c.Start()
 		for _, dryRun := range []bool{false, true} {
-			_, err = recoverFrom(t, c, node.RecoverOptions{DryRun: dryRun})
+			_, err = recoverFrom(t, c, controller.RecoverOptions{DryRun: dryRun})
 			require.ErrorContains(t, err, "is in use; stop its node first")
 		}
 	})
@@ -181,9 +187,9 @@ func (u unmounting) List(dir string) ([]string, error) {
 func TestARecoveryRefusesASurvivorThatDisappears(t *testing.T) {
 	offlinetest.Run(t, func(t *testing.T, c *offlinetest.Lost) {
 		c.Damage("data", "log", 39)
-		opts := node.RecoverOptions{Dir: "data", Others: []string{"n2"}, AcceptDamage: true, FS: unmounting{c.Disk}}
+		opts := controller.RecoverOptions{Dir: "data", Others: []string{"n2"}, AcceptDamage: true, FS: unmounting{c.Disk}}
 		offlinetest.Unchanged(t, c.Disk, "data", func() {
-			_, err := node.Recover(t.Context(), opts)
+			_, err := controller.Recover(t.Context(), opts)
 			require.ErrorContains(t, err, "n2 has become unreachable")
 		})
 
@@ -198,15 +204,15 @@ func TestARecoveryThatFindsNoSpaceLeavesAnOldMember(t *testing.T) {
 	offlinetest.Run(t, func(t *testing.T, c *offlinetest.Lost) {
 		require.NoError(t, c.Disk.RemoveAll(offlinetest.GroupDir("data", "log")))
 		c.Disk.SetCapacity(c.Disk.Used() + 100<<10)
-		_, err := recoverFrom(t, c, node.RecoverOptions{Others: []string{"n2"}})
+		_, err := recoverFrom(t, c, controller.RecoverOptions{Others: []string{"n2"}})
 		require.ErrorIs(t, err, ledger.ErrNoSpace)
-		n, err := node.Open(c.NodeOptions())
+		n, err := instance.Open(c.NodeOptions())
 		require.NoError(t, err)
 		require.Zero(t, n.Timeline())
 		require.NoError(t, n.Close())
 
 		c.Disk.SetCapacity(1 << 30)
-		_, err = recoverFrom(t, c, node.RecoverOptions{Others: []string{"n2"}})
+		_, err = recoverFrom(t, c, controller.RecoverOptions{Others: []string{"n2"}})
 		require.NoError(t, err)
 		c.Serves(40, 0, 40)
 	})
@@ -217,12 +223,12 @@ func TestARepeatedRecoveryMayAddSurvivors(t *testing.T) {
 	offlinetest.Run(t, func(t *testing.T, c *offlinetest.Lost) {
 		c.Damage("data", "kv", 39)
 		stop := c.Disk.Inject(disk.Fault{Ops: []disk.OpKind{disk.OpWrite}, Path: logGroupFile})
-		_, err := recoverFrom(t, c, node.RecoverOptions{AcceptDamage: true})
+		_, err := recoverFrom(t, c, controller.RecoverOptions{AcceptDamage: true})
 		require.ErrorContains(t, err, "run the recovery again")
 		stop()
-		_, err = node.Open(c.NodeOptions())
+		_, err = instance.Open(c.NodeOptions())
 		require.ErrorContains(t, err, "was interrupted")
-		_, err = recoverFrom(t, c, node.RecoverOptions{Others: []string{"n2"}})
+		_, err = recoverFrom(t, c, controller.RecoverOptions{Others: []string{"n2"}})
 		require.NoError(t, err)
 		c.Serves(40, 0, 40)
 	})
@@ -233,22 +239,22 @@ func TestAnEmptySurvivorIsRecoveredOnlyWithConsent(t *testing.T) {
 	offlinetest.Run(t, func(t *testing.T, c *offlinetest.Lost) {
 		lost := c.Disk
 		c.Disk = disk.New(1)
-		n := c.Start(func(o *node.Options) { o.Rejoin = true })
+		n := c.Start(func(o *config.Options) { o.Rejoin = true })
 		n.StartJoin()
 		require.NoError(t, n.Close())
-		refuses(t, c, node.RecoverOptions{}, "no survivor has received any of its entries")
+		refuses(t, c, controller.RecoverOptions{}, "no survivor has received any of its entries")
 		offlinetest.Copy(t, lost, "n2", c.Disk, "n2")
-		_, err := recoverFrom(t, c, node.RecoverOptions{Others: []string{"n2"}})
+		_, err := recoverFrom(t, c, controller.RecoverOptions{Others: []string{"n2"}})
 		require.NoError(t, err)
 		c.Serves(40, 0, 40)
 	})
 }
 
 func TestARecoveryReadsTheClusterFilesFirst(t *testing.T) {
-	for _, opts := range []node.RecoverOptions{{AcceptDamage: true}, {Others: []string{"n2"}}} {
+	for _, opts := range []controller.RecoverOptions{{AcceptDamage: true}, {Others: []string{"n2"}}} {
 		offlinetest.Run(t, func(t *testing.T, c *offlinetest.Lost) {
 			require.NoError(t, fs.WriteFileAtomic(c.Disk, "data", "data/CLUSTER", []byte("damaged")))
-			refuses(t, c, node.RecoverOptions{}, "CLUSTER is damaged")
+			refuses(t, c, controller.RecoverOptions{}, "CLUSTER is damaged")
 			_, err := recoverFrom(t, c, opts)
 			require.NoError(t, err)
 			require.Len(t, c.Serves(40, 0, 40).Lineage(), 1+len(opts.Others))

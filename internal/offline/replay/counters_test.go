@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/node/bridge"
 	"github.com/ledgerkv/ledgerkv/internal/offline/replay"
 	"github.com/ledgerkv/ledgerkv/internal/store/export"
 	"github.com/ledgerkv/ledgerkv/internal/table/tablecatalog"
@@ -41,9 +42,9 @@ func TestCountersAreFoundAfterAGapThatFollowsAnEmptyStore(t *testing.T) {
 	ctx := t.Context()
 	store := open(t, t.TempDir())
 	backups := archive.New(archive.Dir(t.TempDir()), archive.Options{})
-	source, _ := export.OfReplica(store.Group())
+	source, _ := export.OfReplica(bridge.Group(store.Group()))
 	defer source.Close()
-	source.Node = store.Host().Node()
+	source.Node = bridge.Node(store.Host().Node())
 	_, err := backups.Backup(ctx, source, archive.BackupOptions{})
 	require.NoError(t, err)
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/node/bridge"
 	"github.com/ledgerkv/ledgerkv/internal/offline/replay"
 	"github.com/ledgerkv/ledgerkv/internal/store/export"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
@@ -97,7 +98,7 @@ func (s editedSource) Records(ctx context.Context, group string, after raft.Entr
 func replayRunning(t *testing.T, edit func(raw []byte) []byte) *replay.Store {
 	store := open(t, t.TempDir())
 	put(t, store, "old")
-	source, group := export.OfReplica(store.Group())
+	source, group := export.OfReplica(bridge.Group(store.Group()))
 	t.Cleanup(source.Close)
 	snapshot, err := source.Snapshot(t.Context(), group.Name)
 	require.NoError(t, err)

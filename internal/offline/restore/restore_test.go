@@ -8,8 +8,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/disk"
+	"github.com/ledgerkv/ledgerkv/internal/node/instance"
 	"github.com/ledgerkv/ledgerkv/internal/offline/offlinetest"
 	"github.com/ledgerkv/ledgerkv/node"
+	"github.com/ledgerkv/ledgerkv/raft"
 )
 
 func TestAFailedRestoreLeavesNothing(t *testing.T) {
@@ -20,9 +22,9 @@ func TestAFailedRestoreLeavesNothing(t *testing.T) {
 			},
 			"which is not in the log": func(o *node.RestoreOptions) {
 				o.Replicas[0].Snapshot = &offlinetest.Chunks{{1}}
-				o.Replicas[0].SnapshotAt = node.EntryID{Index: 5, Term: 77}
+				o.Replicas[0].SnapshotAt = raft.EntryID{Index: 5, Term: 77}
 			},
-			"has no snapshot": func(o *node.RestoreOptions) { o.Replicas[0].Base.ID = node.EntryID{Index: 1, Term: 1} },
+			"has no snapshot": func(o *node.RestoreOptions) { o.Replicas[0].Base.ID = raft.EntryID{Index: 1, Term: 1} },
 			"twice":           func(o *node.RestoreOptions) { o.Replicas[1].Group.Name = "kv" },
 			"set the clock":   func(o *node.RestoreOptions) { o.Clock = offlinetest.Clock{Behind: time.Hour} },
 			"space":           func(o *node.RestoreOptions) { o.FS.(*disk.Disk).SetCapacity(300 << 10) },
@@ -59,7 +61,7 @@ func TestAnInterruptedRestoreDoesNotOpenAndCanBeRepeated(t *testing.T) {
 		_, err := node.Restore(t.Context(), opts)
 		require.ErrorIs(t, err, disk.ErrCrashed)
 		c.Disk = target.Crash(disk.Cut{})
-		_, err = node.Open(c.NodeOptions())
+		_, err = instance.Open(c.NodeOptions())
 		require.ErrorContains(t, err, "interrupted")
 
 		opts.FS = c.Disk

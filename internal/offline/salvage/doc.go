@@ -1,3 +1,3 @@
 // Package salvage reads as much of a group's state as it can from one stopped replica, and changes nothing.
-// It implements node.Salvage.
+// It implements instance.Salvage.
 package salvage

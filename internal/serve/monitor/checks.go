@@ -11,11 +11,13 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/api/diagnosis"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/internal/base/listen"
+	"github.com/ledgerkv/ledgerkv/internal/node/process"
+	"github.com/ledgerkv/ledgerkv/internal/node/replica"
 	"github.com/ledgerkv/ledgerkv/node"
 )
 
 // loopStates returns nothing while the node is being opened.
-func (m *Monitor) loopStates() []node.LoopState {
+func (m *Monitor) loopStates() []process.LoopState {
 	if n := m.node.Load(); n != nil {
 		return n.LoopStates()
 	}
@@ -208,7 +210,7 @@ func withoutSpace(_ *Monitor, g *Group) string {
 }
 
 // shortage explains why a replica accepts no writes, and what to do.
-func shortage(g *node.Group) string {
+func shortage(g *replica.Group) string {
 	if lack := g.Shortage(); lack != "" {
 		return lack
 	}
@@ -233,7 +235,7 @@ func withoutLeader(m *Monitor, g *Group) string {
 }
 
 // whyNoLeader explains what a group without a leader lacks, as far as this node can tell.
-func (m *Monitor) whyNoLeader(g *node.Group) string {
+func (m *Monitor) whyNoLeader(g *replica.Group) string {
 	n, config := m.node.Load(), g.Members().Configuration
 	starting := g.Starting()
 	switch _, member := g.Self(); {
@@ -287,13 +289,13 @@ func notKeepingUp(_ *Monitor, g *Group) string {
 }
 
 // copying returns the progress of a replica that is copying its data, or nil.
-func copying(g *node.Group) *fault.Progress {
+func copying(g *replica.Group) *fault.Progress {
 	progress, _ := errors.AsType[*fault.Progress](g.KeepingUp())
 	return progress
 }
 
 // behind describes the progress of a copy, or else how many entries are known to be committed and are not applied.
-func behind(g *node.Group) string {
+func behind(g *replica.Group) string {
 	if progress := copying(g); progress != nil {
 		return ": " + progress.Error()
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/api/diagnosis"
 	"github.com/ledgerkv/ledgerkv/internal/base/text"
+	"github.com/ledgerkv/ledgerkv/internal/node/replica"
 	"github.com/ledgerkv/ledgerkv/node"
 )
 
@@ -77,7 +78,7 @@ func (m *Monitor) clusterFindings(cluster *node.Cluster) (found []Finding) {
 // catalogStopped is no mere warning: until the node restarts, the catalog tolerates one failure less. The groups
 // report a cause that has stopped them too.
 func catalogStopped(m *Monitor, c *node.Cluster) string {
-	stopped := func(g *node.Group) bool { return errors.Is(g.Role().Err, errors.Unwrap(c.Failed)) }
+	stopped := func(g *replica.Group) bool { return errors.Is(g.Role().Err, errors.Unwrap(c.Failed)) }
 	if c.Failed == nil || slices.ContainsFunc(m.node.Load().Groups(), stopped) {
 		return ""
 	}
@@ -130,7 +131,7 @@ func isPlaced(c *node.Cluster, id node.GroupID) bool {
 
 // lacksPartners reports whether a leaderless group is on only some nodes, and is not merely waiting for this
 // node to finish its restart.
-func (m *Monitor) lacksPartners(r *replica, g *Group, c *node.Cluster) bool {
+func (m *Monitor) lacksPartners(r *observed, g *Group, c *node.Cluster) bool {
 	if g.Group == nil || g.Group.Role().Leader != "" || !isPlaced(c, g.ID) {
 		return false
 	}

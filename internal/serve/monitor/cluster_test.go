@@ -12,6 +12,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/node/bridge"
+	"github.com/ledgerkv/ledgerkv/internal/node/instance"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/node/transport"
 )
@@ -20,7 +22,7 @@ import (
 type watched struct {
 	*Monitor
 	t         *testing.T
-	n         *node.Node
+	n         *instance.Node
 	dir       string
 	transport transport.Transport
 }
@@ -34,7 +36,7 @@ func watch(t *testing.T, network *transport.Network, id node.NodeID, opts node.O
 	opts.Transport = network.Transport(id)
 	opts.Clock = bubbleClock{}
 	opts.Logger = slog.New(slog.DiscardHandler)
-	n, err := node.Open(opts)
+	n, err := instance.Open(bridge.Options(opts))
 	require.NoError(t, err)
 	m := New(Options{ID: id, Logger: opts.Logger, Groups: []Group{{ID: 1, Name: "log"}}})
 	w := watched{m, t, n, opts.Dir, opts.Transport}
@@ -50,7 +52,7 @@ func watch(t *testing.T, network *transport.Network, id node.NodeID, opts node.O
 }
 
 func (w watched) open(id node.GroupID, name string) {
-	g, err := w.n.OpenGroup(node.GroupOptions{ID: id, Name: name, SegmentSize: 1 << 16})
+	g, err := w.n.OpenGroup(bridge.GroupOptions(node.GroupOptions{ID: id, Name: name, SegmentSize: 1 << 16}))
 	require.NoError(w.t, err)
 	w.SetGroup(Group{ID: id, Name: name, Group: g})
 }

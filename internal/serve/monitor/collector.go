@@ -9,6 +9,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/ledgerkv/ledgerkv/internal/node/replica"
 	"github.com/ledgerkv/ledgerkv/internal/store/clusterinfo"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -58,7 +59,7 @@ func (at *scrape) collect(families []family) {
 // Status is a group with the state of its replica, which is zero unless the group is open.
 type Status struct {
 	Group
-	node.Status
+	replica.Status
 	// StatusErr is why the replica did not answer. Status then has only what is known without it.
 	StatusErr error
 }
@@ -74,7 +75,7 @@ const statusWait = time.Second
 // Statuses returns the state of all groups, in the order in which they were added, within a second.
 func (m *Monitor) Statuses(ctx context.Context) []Status { return statuses(ctx, m.replicas.all()) }
 
-func statuses(ctx context.Context, replicas []*replica) []Status {
+func statuses(ctx context.Context, replicas []*observed) []Status {
 	ctx, cancel := context.WithTimeout(ctx, statusWait)
 	defer cancel()
 	all := make([]Status, len(replicas))

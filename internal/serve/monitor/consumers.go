@@ -72,7 +72,7 @@ func collectPausedMessages(at *scrape) {
 
 // scanConsumers starts a scan, or returns the one that is running. Closing the machine ends it. It
 // returns nil unless the replica is a store whose state is readable and current.
-func (m *Monitor) scanConsumers(r *replica) *call[ConsumerSummary] {
+func (m *Monitor) scanConsumers(r *observed) *call[ConsumerSummary] {
 	g := r.group.Load().Group
 	if g == nil || !kvmachine.Runs(g) || g.KeepingUp() != nil {
 		return nil

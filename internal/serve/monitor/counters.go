@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/node"
+	"github.com/ledgerkv/ledgerkv/node/model"
 )
 
 // Counters records what happens on a node. The zero value is ready. All methods are safe for
@@ -21,8 +22,8 @@ type Counters struct {
 type groupCounters struct {
 	flushes, etcdFlushes           histogram
 	batches, roleChanges, failures atomic.Uint64
-	snapshots                      [node.SnapshotInstalled + 1]atomic.Uint64
-	repairs                        [node.RepairedEngine + 1]atomic.Uint64
+	snapshots                      [model.SnapshotInstalled + 1]atomic.Uint64
+	repairs                        [model.RepairedEngine + 1]atomic.Uint64
 	// leaderChanges counts the terms in which the replica has known a leader. ledTerm is the last.
 	leaderChanges, ledTerm atomic.Uint64
 	// leaderless is nil while the replica knows a leader.
@@ -55,13 +56,13 @@ func (c *Counters) Hooks(user node.Hooks) node.Hooks {
 		g.etcdFlushes.observe(fsyncBounds, d)
 		g.batches.Add(uint64(batches))
 	})
-	h.Image = then3(user.Image, func(id node.GroupID, event node.SnapshotEvent, _ node.Index) {
+	h.Image = then3(user.Image, func(id node.GroupID, event model.SnapshotEvent, _ node.Index) {
 		c.group(id).snapshots[event].Add(1)
 	})
-	h.Repaired = then3(user.Repaired, func(id node.GroupID, _ string, kind node.RepairKind) {
+	h.Repaired = then3(user.Repaired, func(id node.GroupID, _ string, kind model.RepairKind) {
 		c.group(id).repairs[kind].Add(1)
 	})
-	h.Opening = then3(user.Opening, func(id node.GroupID, _ string, o node.Opening) { c.group(id).opens(o) })
+	h.Opening = then3(user.Opening, func(id node.GroupID, _ string, o model.Opening) { c.group(id).opens(o) })
 	h.Refused = then2(user.Refused, func(node.NodeID, string) { c.Refused(Peer) })
 	h.Dropped = then2(user.Dropped, func(id node.NodeID, n int) { c.peer(id).dropped.Add(uint64(n)) })
 	h.Disconnected = then2(user.Disconnected, func(id node.NodeID, _ error) { c.peer(id).disconnected.Add(1) })
@@ -131,11 +132,11 @@ func entry[T any](m *sync.Map, key any) *T {
 
 // opening is the progress of opening a group.
 type opening struct {
-	node.Opening
+	model.Opening
 	began time.Time
 }
 
-func (g *groupCounters) opens(o node.Opening) {
+func (g *groupCounters) opens(o model.Opening) {
 	began := time.Now()
 	if was := g.opening.Load(); was != nil && o.Step != "" {
 		began = was.began

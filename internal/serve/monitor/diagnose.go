@@ -10,6 +10,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/api/diagnosis"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/internal/base/listen"
+	"github.com/ledgerkv/ledgerkv/internal/node/replica"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/node"
 )
@@ -164,7 +165,7 @@ func (m *Monitor) explain(f *Finding, g *Group) {
 }
 
 // explainElection says why a member of a group has no leader.
-func (m *Monitor) explainElection(f *Finding, g *node.Group, v *diagnosis.View) {
+func (m *Monitor) explainElection(f *Finding, g *replica.Group, v *diagnosis.View) {
 	var mismatches []string
 	for i := range v.Peers {
 		if p := &v.Peers[i]; slices.Contains(g.MismatchedPeers(), p.ID) {

@@ -12,6 +12,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
+	"github.com/ledgerkv/ledgerkv/internal/node/replica"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
@@ -19,7 +20,7 @@ import (
 // EtcdPort describes an etcd port, whose /metrics has etcd's names, labels and buckets.
 type EtcdPort struct {
 	// Store is the replica that the port serves.
-	Store *node.Group
+	Store *replica.Group
 	// MemberID returns the ID that etcd's clients see for a node's name.
 	MemberID func(name string) uint64
 

@@ -9,6 +9,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/base/logging"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/node"
+	"github.com/ledgerkv/ledgerkv/node/model"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
@@ -210,19 +211,19 @@ var families = []family{
 	ofGroups("replica_failures_total", "Times that the replica stopped because of an error.",
 		func(g *groupCounters) *atomic.Uint64 { return &g.failures }),
 	ofGroups("log_repairs_total", "Repairs of the replica's log files.",
-		func(g *groupCounters) *atomic.Uint64 { return &g.repairs[node.RepairedLog] }),
+		func(g *groupCounters) *atomic.Uint64 { return &g.repairs[model.RepairedLog] }),
 	ofGroups("snapshot_repairs_total", "Times that an intact snapshot replaced the replica's damaged snapshots.",
-		func(g *groupCounters) *atomic.Uint64 { return &g.repairs[node.RepairedSnapshot] }),
+		func(g *groupCounters) *atomic.Uint64 { return &g.repairs[model.RepairedSnapshot] }),
 	ofGroups("engine_repairs_total", "Times that the replica's state was rebuilt after damage to its storage engine.",
-		func(g *groupCounters) *atomic.Uint64 { return &g.repairs[node.RepairedEngine] }),
+		func(g *groupCounters) *atomic.Uint64 { return &g.repairs[model.RepairedEngine] }),
 	ofGroups("snapshots_made_total", "Snapshots taken on this node.",
-		func(g *groupCounters) *atomic.Uint64 { return &g.snapshots[node.SnapshotMade] }),
+		func(g *groupCounters) *atomic.Uint64 { return &g.snapshots[model.SnapshotMade] }),
 	ofGroups("snapshots_sent_total", "Snapshots sent completely to a peer.",
-		func(g *groupCounters) *atomic.Uint64 { return &g.snapshots[node.SnapshotSent] }),
+		func(g *groupCounters) *atomic.Uint64 { return &g.snapshots[model.SnapshotSent] }),
 	ofGroups("snapshots_installed_total",
 		"Snapshots installed on the replica. The count can also increase when the replica repairs its "+
 			"state from one of its own snapshots.",
-		func(g *groupCounters) *atomic.Uint64 { return &g.snapshots[node.SnapshotInstalled] }),
+		func(g *groupCounters) *atomic.Uint64 { return &g.snapshots[model.SnapshotInstalled] }),
 
 	ofPeers("peer_connections_total", "Raft and snapshot connections that this node established to the peer.",
 		func(p *peerCounters) *atomic.Uint64 { return &p.connected }),

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/node/instance"
+	"github.com/ledgerkv/ledgerkv/internal/node/replica"
 	"github.com/ledgerkv/ledgerkv/node"
 )
 
@@ -20,7 +22,7 @@ func awaitsLinks(m *Monitor) string {
 	if n == nil || due == nil || time.Now().After(*due) || !n.Admitted() {
 		return ""
 	}
-	isStarting := func(r *replica) bool { return !r.late && !r.empty.Load() && !r.caughtUp.Load() }
+	isStarting := func(r *observed) bool { return !r.late && !r.empty.Load() && !r.caughtUp.Load() }
 	started := m.established() && !slices.ContainsFunc(m.replicas.all(), isStarting)
 	for _, p := range n.Peers() {
 		switch {
@@ -37,6 +39,8 @@ func awaitsLinks(m *Monitor) string {
 }
 
 // isVoter reports whether a peer is a voter of one of a node's groups.
-func isVoter(n *node.Node, peer node.NodeID) bool {
-	return slices.ContainsFunc(n.Groups(), func(g *node.Group) bool { return g.Members().Configuration.IsVoter(peer) })
+func isVoter(n *instance.Node, peer node.NodeID) bool {
+	return slices.ContainsFunc(n.Groups(), func(g *replica.Group) bool {
+		return g.Members().Configuration.IsVoter(peer)
+	})
 }

@@ -82,7 +82,7 @@ func (t *Meter) assign() *account {
 		return a
 	}
 	s := &t.monitor.replicas
-	i := slices.IndexFunc(s.ordered, func(r *replica) bool { return r.group.Load().ID == t.id })
+	i := slices.IndexFunc(s.ordered, func(r *observed) bool { return r.group.Load().ID == t.id })
 	if i < 0 {
 		return nil
 	}
@@ -104,7 +104,7 @@ func (t *Meter) assign() *account {
 }
 
 // closeAccount ends the series of a replica. Its next request opens an account again. REQUIRES: mu.
-func (s *replicaSet) closeAccount(r *replica) {
+func (s *replicaSet) closeAccount(r *observed) {
 	for _, t := range r.meters {
 		t.account.Store(nil)
 	}

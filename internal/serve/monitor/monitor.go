@@ -11,6 +11,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/api/limits/budget"
 	"github.com/ledgerkv/ledgerkv/internal/api/scan/inspect"
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
+	"github.com/ledgerkv/ledgerkv/internal/node/instance"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/secure"
@@ -62,7 +63,7 @@ type Monitor struct {
 	lastCluster atomic.Pointer[clusterLook]
 	lastSpace   atomic.Pointer[space]
 	// node is nil while it is being opened.
-	node       atomic.Pointer[node.Node]
+	node       atomic.Pointer[instance.Node]
 	clientPort atomic.Pointer[clientPort]
 	// failure is set if the host has lost its node.
 	failure atomic.Pointer[string]
@@ -109,7 +110,7 @@ func New(opts Options) *Monitor {
 func (m *Monitor) Start() { m.run(m.logHealth) }
 
 // SetNode records that the node is open.
-func (m *Monitor) SetNode(n *node.Node) {
+func (m *Monitor) SetNode(n *instance.Node) {
 	if err := fs.MissingDirSync(cmp.Or(m.opts.FS, fs.OS), m.opts.Dir); err != nil {
 		m.noDirSync.Store(new(err.Error()))
 	}

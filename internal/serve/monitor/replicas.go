@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/node/replica"
 	"github.com/ledgerkv/ledgerkv/node"
 )
 
@@ -15,7 +16,7 @@ import (
 type Group struct {
 	ID    node.GroupID
 	Name  string
-	Group *node.Group
+	Group *replica.Group
 	// Err is why the group could not be opened.
 	Err error
 }
@@ -28,8 +29,8 @@ func (g *Group) dropped() bool {
 		(g.Group != nil && errors.Is(g.Group.Role().Err, node.ErrGroupDropped))
 }
 
-// replica is this node's part of a group.
-type replica struct {
+// observed is this node's part of a group.
+type observed struct {
 	// group is replaced by the result of opening it, and again after a repair.
 	group atomic.Pointer[Group]
 	// late is set if the replica was added after the node had started.
@@ -56,34 +57,34 @@ type replicaSet struct {
 	byName sync.Map // of *replica
 	// mu orders the changes. ordered is only appended to or replaced, so readers can keep it.
 	mu      sync.Mutex
-	ordered []*replica
+	ordered []*observed
 
 	accounts accounts
 }
 
 // all returns the replicas in the order in which they were added.
-func (s *replicaSet) all() []*replica {
+func (s *replicaSet) all() []*observed {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.ordered
 }
 
 // named returns the replica of a group, or nil.
-func (s *replicaSet) named(group string) *replica {
+func (s *replicaSet) named(group string) *observed {
 	found, _ := s.byName.Load(group)
-	r, _ := found.(*replica)
+	r, _ := found.(*observed)
 	return r
 }
 
 // remove forgets a replica. mu is held.
-func (s *replicaSet) remove(r *replica) {
+func (s *replicaSet) remove(r *observed) {
 	s.closeAccount(r)
 	s.byName.Delete(r.group.Load().Name)
-	s.ordered = slices.DeleteFunc(slices.Clone(s.ordered), func(x *replica) bool { return x == r })
+	s.ordered = slices.DeleteFunc(slices.Clone(s.ordered), func(x *observed) bool { return x == r })
 }
 
 // delaysStart reports whether the node's start is still waiting for the replica to be opened.
-func (r *replica) delaysStart() bool { return !r.late && r.group.Load().opening() }
+func (r *observed) delaysStart() bool { return !r.late && r.group.Load().opening() }
 
 // SetGroup adds a group, or records the result of opening it. It replaces another group of the same name.
 func (m *Monitor) SetGroup(g Group) {
@@ -96,7 +97,7 @@ func (m *Monitor) SetGroup(g Group) {
 		r = nil
 	}
 	if r == nil {
-		r = &replica{late: m.node.Load() != nil && !slices.ContainsFunc(s.ordered, (*replica).delaysStart)}
+		r = &observed{late: m.node.Load() != nil && !slices.ContainsFunc(s.ordered, (*observed).delaysStart)}
 		r.shared = m.NewMeter(g.ID)
 		s.ordered = append(s.ordered, r)
 	}
@@ -113,7 +114,7 @@ func (m *Monitor) RemoveGroup(id node.GroupID) {
 	s := &m.replicas
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if i := slices.IndexFunc(s.ordered, func(r *replica) bool { return r.group.Load().ID == id }); i >= 0 {
+	if i := slices.IndexFunc(s.ordered, func(r *observed) bool { return r.group.Load().ID == id }); i >= 0 {
 		s.remove(s.ordered[i])
 	}
 	m.groups.Delete(id)
@@ -127,7 +128,7 @@ func (m *Monitor) ResetGroups() {
 	before := s.ordered
 	s.ordered = nil
 	for _, g := range m.opts.Groups {
-		r := &replica{shared: m.NewMeter(g.ID)}
+		r := &observed{shared: m.NewMeter(g.ID)}
 		r.group.Store(&Group{ID: g.ID, Name: g.Name})
 		s.ordered = append(s.ordered, r)
 		s.byName.Store(g.Name, r)
@@ -154,7 +155,7 @@ const catchUpRetry = 100 * time.Millisecond
 
 // awaitCaughtUp waits for a linearizable read to succeed. A follower that was down has no other way
 // to learn how far behind it is.
-func (m *Monitor) awaitCaughtUp(r *replica, g *node.Group) {
+func (m *Monitor) awaitCaughtUp(r *observed, g *replica.Group) {
 	for role := g.Role(); role.Err == nil && m.ctx.Err() == nil; role = g.Role() {
 		if _, err := g.Read(m.ctx); err == nil {
 			r.caughtUp.Store(true)

@@ -10,6 +10,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/node/bridge"
+	"github.com/ledgerkv/ledgerkv/internal/node/instance"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/node/transport"
 	"github.com/ledgerkv/ledgerkv/raft"
@@ -28,12 +30,12 @@ func TestRollbackAndLostDirectoryFailTheirChecks(t *testing.T) {
 		peers := []node.Peer{
 			{ID: "n1", Address: "memory:n1"}, {ID: "n2", Address: "memory:n2"}, {ID: "n3", Address: "memory:n3"},
 		}
-		start := func(id node.NodeID) *node.Node {
-			n, err := node.Open(node.Options{Dir: filepath.Join(root, string(id)), ID: id, Peers: peers,
-				Transport: network.Transport(id), Clock: bubbleClock{}, Logger: silent})
+		start := func(id node.NodeID) *instance.Node {
+			n, err := instance.Open(bridge.Options(node.Options{Dir: filepath.Join(root, string(id)), ID: id, Peers: peers,
+				Transport: network.Transport(id), Clock: bubbleClock{}, Logger: silent}))
 			require.NoError(t, err)
 			t.Cleanup(func() { _ = n.Close() })
-			_, err = n.OpenGroup(node.GroupOptions{ID: 1, Name: "log", SegmentSize: 1 << 16})
+			_, err = n.OpenGroup(bridge.GroupOptions(node.GroupOptions{ID: 1, Name: "log", SegmentSize: 1 << 16}))
 			require.NoError(t, err)
 			return n
 		}

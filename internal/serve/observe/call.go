@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
+	"github.com/ledgerkv/ledgerkv/internal/node/request"
 	"github.com/ledgerkv/ledgerkv/internal/serve/monitor"
 	"github.com/ledgerkv/ledgerkv/kv/model"
-	"github.com/ledgerkv/ledgerkv/node"
 )
 
 // Phase is a part of a request. Those that a request has follow each other in this order.
@@ -52,7 +52,7 @@ type Call struct {
 	// start and begins are readings of the observer's clock. A phase that has not begun has 0.
 	start  time.Duration
 	begins [phases]time.Duration
-	timing node.Timing
+	timing request.Timing
 	// endTrace is set if the call is traced, and effects if it is audited.
 	endTrace func(*Report)
 	effects  *Effects
@@ -116,9 +116,9 @@ func (c *Call) enter(p Phase) {
 }
 
 // BeginWrite enters the phase Write. The caller stores the timing of its append in the result.
-func (c *Call) BeginWrite() *node.Timing {
+func (c *Call) BeginWrite() *request.Timing {
 	c.Enter(Write)
-	c.timing = node.Timing{}
+	c.timing = request.Timing{}
 	return &c.timing
 }
 
@@ -282,7 +282,7 @@ func (c *Call) addPhases(r *Report) {
 			continue
 		}
 		at := c.observer.clock.origin.Add(since)
-		if Phase(p) != Write || c.timing == (node.Timing{}) {
+		if Phase(p) != Write || c.timing == (request.Timing{}) {
 			begin(phaseNames[p], at)
 			continue
 		}

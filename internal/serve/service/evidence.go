@@ -60,7 +60,7 @@ func (s *Service) authView() catalog.AuthView {
 	if s.opts.Node == nil || s.opts.Node() == nil {
 		return catalog.AuthView{}
 	}
-	return s.opts.Node().Internal().Auth()
+	return s.opts.Node().Auth()
 }
 
 // isDefault reports whether nodes with more stores would take the users from this one, too.

@@ -96,7 +96,7 @@ func (s *Service) explainEmpty(refusal error) error {
 	if n == nil || len(n.Lineage()) > 0 {
 		return refusal
 	}
-	if waiting := n.Internal().Finder.Waiting(); waiting != nil {
+	if waiting := n.Finder.Waiting(); waiting != nil {
 		return fmt.Errorf("%w; %v", refusal, waiting)
 	}
 	return refusal

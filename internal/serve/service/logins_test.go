@@ -12,6 +12,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/api/rights"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
+	"github.com/ledgerkv/ledgerkv/internal/node/bridge"
 	"github.com/ledgerkv/ledgerkv/internal/store/errcode"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv"
@@ -32,7 +33,7 @@ func newUnsaltedUser(t *testing.T, old access.Token) *unsaltedUser {
 	t.Cleanup(func() { require.NoError(t, store.Close()) })
 	old.Hash = fastKey("secret", rights.SaltOf(old)).Hash()
 	u := &unsaltedUser{Service: &Service{hasher: newHasher()}, t: t, old: old}
-	u.g = Group{Replica: store.Group(), Store: store}
+	u.g = Group{Replica: bridge.Group(store.Group()), Store: store}
 	u.hasher.derive = fastKey
 	u.change(access.SetUser(access.User{Name: "root", Roles: []string{access.AdminRole}}), access.SetToken(old))
 	return u
@@ -119,7 +120,7 @@ func TestALoginExpiresEvenIfItsPasswordCannotBeSalted(t *testing.T) {
 	_, err = store.ChangeAccess(t.Context(), 0,
 		access.SetUser(access.User{Name: "root", Roles: []string{access.AdminRole}}), access.SetToken(old))
 	require.NoError(t, err)
-	g := Group{Replica: store.Group(), Store: store}
+	g := Group{Replica: bridge.Group(store.Group()), Store: store}
 	state := kvmachine.AccessOf(g.Replica)
 	s := &Service{hasher: newHasher()}
 	s.hasher.derive = func(password string, salt []byte) rights.PasswordKey {

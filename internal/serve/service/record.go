@@ -8,12 +8,12 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/api/rights"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/api/session"
+	"github.com/ledgerkv/ledgerkv/internal/node/request"
 	"github.com/ledgerkv/ledgerkv/internal/serve/monitor"
 	"github.com/ledgerkv/ledgerkv/internal/serve/observe"
 	"github.com/ledgerkv/ledgerkv/internal/store/errcode"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/access"
-	"github.com/ledgerkv/ledgerkv/node"
 )
 
 func observerOf(h *kv.Host) *observe.Observer {
@@ -44,7 +44,7 @@ func (s *Service) beginCall(ctx context.Context, r *Request, g Group) {
 }
 
 // BeginWrite is for a call that appends to a log itself; see observe.Call.BeginWrite.
-func (r *Request) BeginWrite() *node.Timing { return r.call.BeginWrite() }
+func (r *Request) BeginWrite() *request.Timing { return r.call.BeginWrite() }
 
 // writeContext carries what a store needs to know of a write, in one allocation.
 type writeContext struct {

@@ -7,6 +7,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
+	"github.com/ledgerkv/ledgerkv/internal/node/bridge"
+	"github.com/ledgerkv/ledgerkv/internal/node/instance"
 	"github.com/ledgerkv/ledgerkv/internal/serve/monitor"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/access"
@@ -40,8 +42,9 @@ func TestARestoredNodeIdentifiesNobodyByTheBackupsUsers(t *testing.T) {
 		m := monitor.New(monitor.Options{ID: "n1", Logger: silent})
 		t.Cleanup(func() { m.Close() })
 		return New(Options{
-			Users: "kv", Node: restored.Host().Node, Monitor: m, Logger: silent,
-			Lookup: func(name string) Group { return Group{Name: name, Replica: users.Group(), Store: users} },
+			Users: "kv", Node: func() *instance.Node { return bridge.Node(restored.Host().Node()) },
+			Monitor: m, Logger: silent,
+			Lookup: func(name string) Group { return Group{Name: name, Replica: bridge.Group(users.Group()), Store: users} },
 		})
 	}
 	who := rpc.Credentials{}.WithToken("token")

@@ -13,17 +13,19 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/api/session"
 	"github.com/ledgerkv/ledgerkv/internal/base/clock"
 	"github.com/ledgerkv/ledgerkv/internal/base/memlimit"
+	"github.com/ledgerkv/ledgerkv/internal/node/bridge"
+	"github.com/ledgerkv/ledgerkv/internal/node/instance"
+	"github.com/ledgerkv/ledgerkv/internal/node/replica"
 	"github.com/ledgerkv/ledgerkv/internal/serve/monitor"
 	"github.com/ledgerkv/ledgerkv/internal/serve/observe"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/fsm"
-	"github.com/ledgerkv/ledgerkv/node"
 )
 
 // Group is a group as it is on this node at one moment.
 type Group struct {
 	Name    string
-	Replica *node.Group
+	Replica *replica.Group
 	// Store is nil unless it is an open key-value group.
 	Store *kv.Store
 	// Log is true if it is not a key-value group.
@@ -43,7 +45,7 @@ type Options struct {
 	// RequireAuth refuses all callers while authentication is not enabled.
 	RequireAuth bool
 	// Node returns the node, or nil while it is being opened. May be nil.
-	Node func() *node.Node
+	Node func() *instance.Node
 	// Dir is the node's directory, for usersFile. May be empty.
 	Dir string
 	// SharesDir is true if another Service writes that file.
@@ -247,7 +249,7 @@ func (s *Service) protectsMachine(g Group) bool {
 	if h := s.opts.Host; h != nil && h.Group(g.Name) != nil {
 		return true
 	}
-	_, err := fsm.Attach[fsm.Machine](g.Replica)
+	_, err := fsm.Attach[fsm.Machine](bridge.PublicGroup(g.Replica))
 	return err == nil
 }
 

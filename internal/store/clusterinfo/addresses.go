@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/listen"
+	"github.com/ledgerkv/ledgerkv/internal/node/instance"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/raft"
@@ -40,7 +41,7 @@ func CheckAddresses(members []model.Member, changes []raft.MemberChange) error {
 
 // PeerAddress returns a member's recorded address for display. The first node of a cluster may be recorded with a
 // wildcard host, which is replaced by one that n knows. If it knows none, the result is "".
-func PeerAddress(n *node.Node, id node.NodeID, recorded string) string {
+func PeerAddress(n *instance.Node, id node.NodeID, recorded string) string {
 	if !listen.IsWildcard(recorded) || id.Name() == n.ID().Name() {
 		return listen.Dialable(recorded)
 	}

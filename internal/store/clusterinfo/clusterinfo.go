@@ -7,8 +7,10 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/node/instance"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/node"
+	"github.com/ledgerkv/ledgerkv/raft"
 )
 
 // Settings is the content of node.Placement.Settings. The fields are those of model.NewGroup.
@@ -37,7 +39,7 @@ func SettingsOf(p *node.Placement) (s Settings, err error) {
 }
 
 // Of returns what a node knows about its cluster, without asking other nodes.
-func Of(n *node.Node) model.ClusterInfo {
+func Of(n *instance.Node) model.ClusterInfo {
 	c := n.Cluster()
 	info := model.ClusterInfo{ID: c.ID, Lineage: n.Lineage(), Conflicts: c.Conflicts, Voters: c.Voters}
 	info.CatalogVoters, _ = labels(c.Catalog)
@@ -55,11 +57,11 @@ func Of(n *node.Node) model.ClusterInfo {
 			c.Nodes = append(c.Nodes, node.ClusterNode{ID: m.ID, Address: m.Address, Voter: m.Voter || m.Promote})
 		}
 	}
-	var all node.Configuration
+	var all raft.Configuration
 	for _, x := range c.Nodes {
-		all.Members = append(all.Members, node.Member{ID: x.ID})
+		all.Members = append(all.Members, raft.Member{ID: x.ID})
 	}
-	slices.SortFunc(all.Members, func(a, b node.Member) int { return cmp.Compare(a.ID, b.ID) })
+	slices.SortFunc(all.Members, func(a, b raft.Member) int { return cmp.Compare(a.ID, b.ID) })
 	for _, x := range c.Nodes {
 		info.Nodes = append(info.Nodes, model.NodeInfo{
 			ID: string(Label(all, x.ID)), Peer: PeerAddress(n, x.ID, x.Address), Voter: x.Voter,
@@ -87,7 +89,7 @@ func Group(g node.ClusterGroup) model.GroupInfo {
 	return info
 }
 
-func labels(c node.Configuration) (voters, learners []string) {
+func labels(c raft.Configuration) (voters, learners []string) {
 	for _, m := range c.Members {
 		if m.Voter {
 			voters = append(voters, string(Label(c, m.ID)))

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 
+	"github.com/ledgerkv/ledgerkv/internal/node/replica"
 	"github.com/ledgerkv/ledgerkv/internal/store/image"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -69,7 +70,7 @@ func (s *Source) OldestSnapshot(ctx context.Context, group string) (_ *archive.S
 }
 
 // describeSnapshot takes ownership of a snapshot that may refer to the entries after start.
-func describeSnapshot(g *node.Group, reader *snapshot.Reader, start raft.Index) (_ *archive.Snapshot, err error) {
+func describeSnapshot(g *replica.Group, reader *snapshot.Reader, start raft.Index) (_ *archive.Snapshot, err error) {
 	base := reader.Base()
 	s := &archive.Snapshot{Base: base, LogBase: base, Chunks: reader}
 	s.Close = func() { _ = reader.Close() } // it was only read

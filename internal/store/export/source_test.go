@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/node/bridge"
 	"github.com/ledgerkv/ledgerkv/internal/store/export"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
@@ -22,7 +23,7 @@ func TestAReplicaThatLeavesDuringABackupSaysSo(t *testing.T) {
 			require.NoError(t, err)
 		}
 		replica := h.Node().Group("acme")
-		source, _ := export.OfReplica(replica)
+		source, _ := export.OfReplica(bridge.Group(replica))
 		defer source.Close()
 		require.NoError(t, source.Hold(t.Context(), "acme"))
 		require.NoError(t, h.DropGroup(t.Context(), "acme"))

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/scan/inspect"
+	"github.com/ledgerkv/ledgerkv/internal/node/replica"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -34,9 +35,9 @@ const (
 )
 
 // Maintainer compacts the store of a group and drives its lease clock. All Stores of the group on
-// this node share it. It implements node.Maintainer.
+// this node share it. It implements replica.Maintainer.
 type Maintainer struct {
-	group *node.Group
+	group *replica.Group
 	// writtenSteps is Machine.written in units of SampleBytes at the last call of Urgent, and
 	// leases is whether the store had any leases then. Both belong to the node's applier goroutine.
 	writtenSteps uint64
@@ -86,7 +87,7 @@ type Maintainer struct {
 
 // MaintainerOf returns the maintainer of a group, creating it if necessary, and configures it. log
 // is the logger of the group's host, or nil.
-func MaintainerOf(group *node.Group, keep time.Duration, bytes uint64, log *slog.Logger) (*Maintainer, error) {
+func MaintainerOf(group *replica.Group, keep time.Duration, bytes uint64, log *slog.Logger) (*Maintainer, error) {
 	first := &Maintainer{group: group, log: log}
 	first.open(keep, bytes) // before the node calls Maintain
 	m := group.Maintain(first)
@@ -170,7 +171,7 @@ func (k *Maintainer) end(h *retention) {
 }
 
 // Urgent reports whether SampleBytes more were written, or the lease clock has to start, stop,
-// resume or expire a lease; see node.Maintainer.
+// resume or expire a lease; see replica.Maintainer.
 func (k *Maintainer) Urgent() bool {
 	m := kvmachine.Of(k.group)
 	steps := kvmachine.Written(m) / SampleBytes
@@ -197,7 +198,7 @@ func (k *Maintainer) Upkeep() (after node.Index, rare bool) {
 	return kvmachine.LastChange(m), kvmachine.InLongPause(m)
 }
 
-// Maintain returns the next entry of the lease clock or a compaction, if due; see node.Maintainer.
+// Maintain returns the next entry of the lease clock or a compaction, if due; see replica.Maintainer.
 func (k *Maintainer) Maintain(clock node.Clock, leads bool) (entry []byte, wait time.Duration) {
 	now := time.Duration(clock.Monotonic())
 	var term node.Term

@@ -7,6 +7,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/node/bridge"
+	"github.com/ledgerkv/ledgerkv/internal/node/instance"
+	"github.com/ledgerkv/ledgerkv/internal/node/replica"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -61,16 +64,16 @@ func (inMemory) Epochs(uint64, string) ([]uint64, error) { return nil, nil }
 func TestAnIdleStoreForgetsWhatWasKept(t *testing.T) {
 	t.Parallel()
 	log := slog.New(slog.DiscardHandler)
-	n, err := node.Open(node.Options{Dir: t.TempDir(), Logger: log})
+	n, err := instance.Open(bridge.Options(node.Options{Dir: t.TempDir(), Logger: log}))
 	require.NoError(t, err)
-	g, err := n.OpenGroup(node.GroupOptions{ID: 1, Name: "kv", Factory: inMemory{}})
+	g, err := n.OpenGroup(bridge.GroupOptions(node.GroupOptions{ID: 1, Name: "kv", Factory: inMemory{}}))
 	require.NoError(t, err)
 	k, err := MaintainerOf(g, time.Millisecond, 0, log)
 	require.NoError(t, err)
 	end := k.Override(-1, 0)
 	require.Eventually(t, func() bool { return g.Role().Ready }, time.Minute, time.Millisecond)
 	before := kvmachine.Of(g).Revision()
-	_, err = g.Append(t.Context(), node.AppendOptions{}, kvmachine.AppendPut(nil, []byte("k"), []byte("v")))
+	_, err = g.Append(t.Context(), replica.AppendOptions{}, kvmachine.AppendPut(nil, []byte("k"), []byte("v")))
 	require.NoError(t, err)
 	last := before + 1
 	require.Eventually(t, func() bool {

@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/harness/enginetest"
+	"github.com/ledgerkv/ledgerkv/internal/node/config"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv/model"
-	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/statemachine"
 	"github.com/ledgerkv/ledgerkv/statemachine/btree"
 )
@@ -40,9 +40,9 @@ func FuzzApply(f *testing.F) {
 			kvmachine.AppendGrant(nil, 7, time.Second), body, kvmachine.AppendTxn(nil, last)}
 		var entries []statemachine.Entry
 		for i, body := range bodies {
-			entries = append(entries, statemachine.Entry{Index: statemachine.Index(i + 1), Format: node.HighestFormat, Body: body})
+			entries = append(entries, statemachine.Entry{Index: statemachine.Index(i + 1), Format: config.HighestFormat, Body: body})
 		}
-		entries[3].Format = uint32(min(1+len(body)%(2*node.HighestFormat), node.HighestFormat))
+		entries[3].Format = uint32(min(1+len(body)%(2*config.HighestFormat), config.HighestFormat))
 		if len(body) == len(streams) {
 			entries[3].Format = kvmachine.FormatStreams
 		}

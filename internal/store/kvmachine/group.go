@@ -9,6 +9,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/api/backup/revisions"
 	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
+	"github.com/ledgerkv/ledgerkv/internal/node/replica"
 	"github.com/ledgerkv/ledgerkv/kv/access"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -18,7 +19,7 @@ import (
 // WaitForReadLevel blocks until the group's machine on this node is new enough for a read of a
 // level. Unlike a Store it does not wait for an election. Errors: as node.Group.Read, ErrNotReady
 // and model.ErrRestored. REQUIRES: the level is valid, and the group was opened with a Factory.
-func WaitForReadLevel(ctx context.Context, group *node.Group, level model.ReadLevel) error {
+func WaitForReadLevel(ctx context.Context, group *replica.Group, level model.ReadLevel) error {
 	if err := group.Serving(); err != nil {
 		return err
 	}
@@ -51,7 +52,7 @@ func WaitForReadLevel(ctx context.Context, group *node.Group, level model.ReadLe
 }
 
 // checkRevisionKept fails if a restore has skipped the revision that a level has waited for.
-func checkRevisionKept(group *node.Group, level model.ReadLevel) error {
+func checkRevisionKept(group *replica.Group, level model.ReadLevel) error {
 	if level.Kind == kvop.LevelAtLeastRevision && Runs(group) && Gaps(Of(group)).Has(model.Revision(level.Bound)) {
 		return revisions.Lost("level", fmt.Sprintf("revision %d", level.Bound))
 	}
@@ -69,7 +70,7 @@ const lostIndexInterval = time.Second
 
 // awaitIndex waits for an index that a client has seen. A restored store may never reach it, so it
 // fails with model.ErrRestored if the leader confirms that the index is not committed.
-func awaitIndex(ctx context.Context, group *node.Group, index node.Index) error {
+func awaitIndex(ctx context.Context, group *replica.Group, index node.Index) error {
 	for confirm := false; ; confirm = len(Gaps(Of(group))) > 0 {
 		wait, cancel := context.WithTimeout(ctx, lostIndexInterval)
 		if confirm {
@@ -98,7 +99,7 @@ type Demand struct {
 
 // DemandOf returns what a read of a level has to wait for on this node. It does not block. Most
 // callers use WaitForReadLevel. REQUIRES: as in WaitForReadLevel.
-func DemandOf(group *node.Group, level model.ReadLevel) Demand {
+func DemandOf(group *replica.Group, level model.ReadLevel) Demand {
 	switch level.Kind {
 	case kvop.LevelLocal:
 		return Demand{}
@@ -120,7 +121,7 @@ func DemandOf(group *node.Group, level model.ReadLevel) Demand {
 
 // demandRevision is DemandOf for a revision. Any entry may be the one that reaches it, because
 // a restore skips revisions.
-func demandRevision(group *node.Group, revision model.Revision) Demand {
+func demandRevision(group *replica.Group, revision model.Revision) Demand {
 	applied := group.Applied() // read before the revision, so that the revision is at least as new
 	if revisionOf(group) >= revision {
 		return Demand{}
@@ -128,28 +129,28 @@ func demandRevision(group *node.Group, revision model.Revision) Demand {
 	return Demand{Index: applied + 1, Again: true}
 }
 
-func revisionOf(group *node.Group) model.Revision {
+func revisionOf(group *replica.Group) model.Revision {
 	return group.Machine().(interface{ Revision() model.Revision }).Revision()
 }
 
 // AccessOf returns the access state that a replica of a key-value group has applied, for checking
 // requests without a copy. The state is shared and must not be modified. It does not block.
-func AccessOf(group *node.Group) *access.State { return Of(group).Access() }
+func AccessOf(group *replica.Group) *access.State { return Of(group).Access() }
 
 // Revisions returns the oldest readable and the newest revision of this node's replica of a
 // key-value group. compacted is 0 before the first compaction. REQUIRES: the group was opened with
 // a Factory.
-func Revisions(group *node.Group) (compacted, newest model.Revision) {
+func Revisions(group *replica.Group) (compacted, newest model.Revision) {
 	m := Of(group)
 	return m.Compacted(), m.Revision()
 }
 
 // Of returns the current machine of a key-value group. A snapshot from the leader replaces it.
 // REQUIRES: Runs(group).
-func Of(group *node.Group) *Machine { return group.Machine().(embedder).base() }
+func Of(group *replica.Group) *Machine { return group.Machine().(embedder).base() }
 
 // Runs reports whether group is a key-value group.
-func Runs(group *node.Group) bool {
+func Runs(group *replica.Group) bool {
 	_, ok := group.Machine().(embedder)
 	return ok
 }
@@ -170,7 +171,7 @@ type Replica interface {
 }
 
 // Group is the Replica of a running group.
-type Group struct{ *node.Group }
+type Group struct{ *replica.Group }
 
 // Current implements Replica.
 func (g Group) Current() *Machine { return Of(g.Group) }

@@ -139,7 +139,7 @@ func (t *leaseTable) add(l *lease) {
 const clockSlack = uint64(ClockInterval*11/10) / uint64(time.Millisecond)
 
 // clockError is how many milliseconds a lease could lose: a renewal can overtake a reading for 2 ms (see
-// node.Maintainer), and both the reading and the TTL are rounded down.
+// replica.Maintainer), and both the reading and the TTL are rounded down.
 const clockError = 4
 
 // renewedDeadline returns the deadline of a lease that is renewed now. The true time is somewhere between the

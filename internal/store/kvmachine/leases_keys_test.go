@@ -11,8 +11,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
+	"github.com/ledgerkv/ledgerkv/internal/node/config"
 	"github.com/ledgerkv/ledgerkv/kv/model"
-	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/statemachine"
 	"github.com/ledgerkv/ledgerkv/statemachine/btree"
 	"github.com/ledgerkv/ledgerkv/statemachine/pebble"
@@ -36,7 +36,7 @@ func (f fed) together(bodies [][]byte) []statemachine.Result {
 	index := f.Applied()
 	for i, body := range bodies {
 		index++
-		entries[i] = statemachine.Entry{Index: index, Format: node.HighestFormat, Body: body}
+		entries[i] = statemachine.Entry{Index: index, Format: config.HighestFormat, Body: body}
 	}
 	results := make([]statemachine.Result, len(entries))
 	require.NoError(f.t, f.Apply(entries, index, results))

@@ -12,6 +12,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/api/limits/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/api/session"
 	"github.com/ledgerkv/ledgerkv/internal/harness/enginetest"
+	"github.com/ledgerkv/ledgerkv/internal/node/config"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/statemachine"
@@ -29,7 +30,7 @@ func newFed(t *testing.T) fed { return fed{NewMachine(btree.New()), t} }
 
 func (f fed) do(body []byte) statemachine.Result {
 	f.t.Helper()
-	entry := statemachine.Entry{Index: f.Applied() + 1, Format: node.HighestFormat, Body: body}
+	entry := statemachine.Entry{Index: f.Applied() + 1, Format: config.HighestFormat, Body: body}
 	results := make([]statemachine.Result, 1)
 	require.NoError(f.t, f.Apply([]statemachine.Entry{entry}, entry.Index, results))
 	return results[0]

@@ -12,10 +12,10 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
 	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
+	"github.com/ledgerkv/ledgerkv/internal/node/config"
 	"github.com/ledgerkv/ledgerkv/internal/store/image"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv/model"
-	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 
@@ -196,7 +196,7 @@ func TestMachineDoesWhatTheModelSays(t *testing.T) {
 				for range g.rng.IntN(6) {
 					c := g.command(o.revision())
 					index += statemachine.Index(1 + g.rng.IntN(2)) // some entries have no body for the machine
-					entries = append(entries, statemachine.Entry{Index: index, Body: c.body, Format: node.HighestFormat})
+					entries = append(entries, statemachine.Entry{Index: index, Body: c.body, Format: config.HighestFormat})
 					data := c.apply(o)
 					wants = append(wants, statemachine.Result{Value: uint64(o.revision()), Data: data})
 				}
@@ -323,7 +323,7 @@ func TestBatchingDoesNotMatter(t *testing.T) {
 	for i := range 600 {
 		c := g.command(o.revision())
 		c.apply(o)
-		entries = append(entries, statemachine.Entry{Index: statemachine.Index(i + 1), Body: c.body, Format: node.HighestFormat})
+		entries = append(entries, statemachine.Entry{Index: statemachine.Index(i + 1), Body: c.body, Format: config.HighestFormat})
 	}
 	var hash string
 	var results []statemachine.Result

@@ -12,6 +12,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/internal/api/limits/kvlimit"
+	"github.com/ledgerkv/ledgerkv/internal/node/config"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -69,7 +70,7 @@ func apply(t testing.TB, m *kvmachine.Machine, body []byte) statemachine.Result 
 	t.Helper()
 	results := make([]statemachine.Result, 1)
 	next := m.Applied() + 1
-	require.NoError(t, m.Apply([]statemachine.Entry{{Index: next, Format: node.HighestFormat, Body: body}}, next, results))
+	require.NoError(t, m.Apply([]statemachine.Entry{{Index: next, Format: config.HighestFormat, Body: body}}, next, results))
 	return results[0]
 }
 

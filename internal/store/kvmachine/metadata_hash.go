@@ -11,9 +11,9 @@ import (
 	"unsafe"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/limits/budget"
+	"github.com/ledgerkv/ledgerkv/internal/node/replica"
 	"github.com/ledgerkv/ledgerkv/kv/access"
 	"github.com/ledgerkv/ledgerkv/kv/model"
-	"github.com/ledgerkv/ledgerkv/node"
 )
 
 // MetadataHash returns a SHA-256 of what this replica holds besides keys: leases, sessions,
@@ -23,7 +23,7 @@ import (
 //
 // It waits for the batch that is being applied. Errors: ErrClosed, ctx's error.
 func MetadataHash(
-	ctx context.Context, hold *budget.Hold, group *node.Group,
+	ctx context.Context, hold *budget.Hold, group *replica.Group,
 ) (hash []byte, applied model.Index, err error) {
 	state, err := budget.Read(ctx, hold, func() (*metadata, error) {
 		return Read(Group{group}, func(m *Machine) (*metadata, error) { return m.metadata(ctx, hold) })

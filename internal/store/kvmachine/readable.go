@@ -4,11 +4,12 @@ import (
 	"cmp"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
+	"github.com/ledgerkv/ledgerkv/internal/node/replica"
 	"github.com/ledgerkv/ledgerkv/node"
 )
 
 // Readable returns why a Local read of a replica would wait for entries or fail, or nil. It does not block.
-func Readable(group *node.Group) error {
+func Readable(group *replica.Group) error {
 	state := group.ReplayState()
 	if state.New {
 		return ErrNew
@@ -20,4 +21,4 @@ func Readable(group *node.Group) error {
 var ErrNew error = fault.NewReplicaError{NotReady: node.ErrNotReady}
 
 // IsNew reports whether a Local read would wait for a replica to catch up for the first time. It does not block.
-func IsNew(group *node.Group) bool { return group.ReplayState().New }
+func IsNew(group *replica.Group) bool { return group.ReplayState().New }

@@ -1,14 +1,14 @@
 package kvmachine
 
 import (
+	"github.com/ledgerkv/ledgerkv/internal/node/config"
 	"github.com/ledgerkv/ledgerkv/kv/model"
-	"github.com/ledgerkv/ledgerkv/node"
 )
 
 // IsCommand reports whether the body of an entry is a valid command of a store.
 func IsCommand(body []byte) bool {
 	var c command
-	return c.decode(body, node.HighestFormat) == nil
+	return c.decode(body, config.HighestFormat) == nil
 }
 
 // IsClock reports whether an entry advances the lease clock. The keys that it deletes have expired.
@@ -22,17 +22,17 @@ func IsTxn(body []byte) bool { return hasKind(body, commandTxn) }
 
 func hasKind(body []byte, kind uint8) bool {
 	var c command
-	return c.decode(body, node.HighestFormat) == nil && c.kind == kind
+	return c.decode(body, config.HighestFormat) == nil && c.kind == kind
 }
 
 // RaisesTo returns the floor to which an entry raises the revision, or 0 if it is another command.
 func RaisesTo(body []byte) model.Revision {
-	_, rest, err := openEnvelope(body, node.HighestFormat)
+	_, rest, err := openEnvelope(body, config.HighestFormat)
 	if err != nil || len(rest) == 0 || rest[0] != commandRaise {
 		return 0
 	}
 	var c command
-	if c.decode(body, node.HighestFormat) != nil {
+	if c.decode(body, config.HighestFormat) != nil {
 		return 0
 	}
 	return c.revision
@@ -41,7 +41,7 @@ func RaisesTo(body []byte) model.Revision {
 // RevokedLease returns the lease that an entry revokes, or 0 if it is another command.
 func RevokedLease(body []byte) model.LeaseID {
 	var c command
-	if c.decode(body, node.HighestFormat) != nil || c.kind != commandRevoke {
+	if c.decode(body, config.HighestFormat) != nil || c.kind != commandRevoke {
 		return 0
 	}
 	return c.lease
@@ -51,7 +51,7 @@ func RevokedLease(body []byte) model.LeaseID {
 // It returns nil for any other command. The bounds may be parts of body.
 func DeletedRange(body []byte) *model.Span {
 	var c command
-	if c.decode(body, node.HighestFormat) != nil {
+	if c.decode(body, config.HighestFormat) != nil {
 		return nil
 	}
 	op := c.op

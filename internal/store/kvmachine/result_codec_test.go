@@ -10,9 +10,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
+	"github.com/ledgerkv/ledgerkv/internal/node/config"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv/model"
-	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/statemachine"
 	"github.com/ledgerkv/ledgerkv/statemachine/btree"
 )
@@ -92,7 +92,7 @@ func TestResultsOfCommandsAreReadAsWritten(t *testing.T) {
 	for i := range statemachine.Index(5000) {
 		given := make([]statemachine.Result, 1)
 		require.NoError(t, m.Apply([]statemachine.Entry{
-			{Index: i + 1, Format: node.HighestFormat, Body: g.command(m.Revision()).body},
+			{Index: i + 1, Format: config.HighestFormat, Body: g.command(m.Revision()).body},
 		}, i+1, given))
 		written := kvmachine.AppendResult(nil, given[0].Data)
 		data, err := kvmachine.DecodeResult(written)

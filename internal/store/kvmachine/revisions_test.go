@@ -5,13 +5,12 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 
 func TestOneTransactionTakesSeveralRevisions(t *testing.T) {
-	a, b, next := []byte("a"), []byte("b"), kvop.NextRevision()
+	a, b, next := []byte("a"), []byte("b"), model.NextRevision()
 	put := func(key []byte) model.Op { return model.Put(key, key) }
 	body := AppendTxn(nil, model.Do(next, put(b), next, next, put(a), put(b), next, model.Delete(a), next, put(a), next))
 	f := newFed(t)

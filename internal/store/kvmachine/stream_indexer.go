@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/limits/kvlimit"
+	"github.com/ledgerkv/ledgerkv/internal/node/replica"
 	"github.com/ledgerkv/ledgerkv/internal/store/streamindex"
 	"github.com/ledgerkv/ledgerkv/node"
 )
@@ -58,13 +59,13 @@ const (
 	expiryTick, idleTick = time.Minute, 10 * time.Minute
 )
 
-// Indexer makes the index entries of a store, and moves and sweeps its streams. It implements node.Maintainer.
+// Indexer makes the index entries of a store, and moves and sweeps its streams. It implements replica.Maintainer.
 //
 // Each index entry has a reading of the stream clock, by which messages age. In each term the clock
 // continues from the reading in the state and follows the leader's monotonic clock. Two readings thus
 // never differ by more than the time between them, whatever any node's time of day is.
 type Indexer struct {
-	group *node.Group
+	group *replica.Group
 	// seen is the state at the last call of Urgent. Only the applier uses it.
 	seen indexTrigger
 	// schedule is used only by the owner loop.
@@ -84,7 +85,7 @@ type indexTrigger struct {
 }
 
 // NewIndexer returns the Indexer of a key-value group.
-func NewIndexer(group *node.Group) *Indexer { return &Indexer{group: group} }
+func NewIndexer(group *replica.Group) *Indexer { return &Indexer{group: group} }
 
 // Urgent reports whether the time of the next entry may have changed.
 func (x *Indexer) Urgent() bool {

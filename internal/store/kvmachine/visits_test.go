@@ -9,9 +9,9 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/api/limits/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
+	"github.com/ledgerkv/ledgerkv/internal/node/config"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv/model"
-	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 
@@ -117,7 +117,7 @@ func TestVisitsAreTheSameOnEveryEngine(t *testing.T) {
 			refused++
 		}
 		wants = append(wants, data)
-		entries = append(entries, statemachine.Entry{Index: statemachine.Index(i + 1), Body: c.body, Format: node.HighestFormat})
+		entries = append(entries, statemachine.Entry{Index: statemachine.Index(i + 1), Body: c.body, Format: config.HighestFormat})
 	}
 	t.Logf("%d of %d greedy transactions were over the bound", refused, len(entries)/5)
 	for _, engine := range longEngines() {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/api/limits/budget"
 	"github.com/ledgerkv/ledgerkv/internal/api/streams/consumerkeys"
+	"github.com/ledgerkv/ledgerkv/internal/node/replica"
 	"github.com/ledgerkv/ledgerkv/internal/store/watch"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/ledger"
@@ -62,8 +63,8 @@ func (o Origin) Check(r Replica, next model.Revision) error {
 // revision that is applied here, so call WaitForReadLevel first. Each time that Next has found nothing, wake
 // is called once when there may be a batch. wake must not block, and may be called once more after
 // Close. A replica that is behind does not call wake, so opts.FailIfBehind has no effect here: poll
-// node.Group.KeepingUp. REQUIRES: opts are valid, and the group was opened with a Factory.
-func NewWatcher(group *node.Group, opts model.WatchOptions, wake func()) *Watcher {
+// replica.Group.KeepingUp. REQUIRES: opts are valid, and the group was opened with a Factory.
+func NewWatcher(group *replica.Group, opts model.WatchOptions, wake func()) *Watcher {
 	return WatchReplica(Group{group}, WithOwnKeys(opts), wake)
 }
 

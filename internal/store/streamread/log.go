@@ -4,17 +4,18 @@ import (
 	"context"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/node/replica"
 	"github.com/ledgerkv/ledgerkv/internal/store/streamindex"
 	"github.com/ledgerkv/ledgerkv/node"
 )
 
 // Log returns a group's log for one read. Where the replica's copy is damaged, it blocks until another
 // member has sent the bytes or ctx is done. The simulator must not block, and reads the ledger instead.
-func Log(ctx context.Context, group *node.Group) streamindex.Log { return groupLog{ctx, group} }
+func Log(ctx context.Context, group *replica.Group) streamindex.Log { return groupLog{ctx, group} }
 
 type groupLog struct {
 	ctx   context.Context
-	group *node.Group
+	group *replica.Group
 }
 
 func (l groupLog) Peek(dst []byte, pos node.Position) bool { return l.group.Ledger().Peek(dst, pos) }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 
-	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/internal/api/limits/kvlimit"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -54,7 +53,7 @@ func (w *writer) flush(ctx context.Context) error {
 		ops := make([]model.Op, 0, b.ops)
 		for _, revision := range b.revisions {
 			if len(ops) > 0 {
-				ops = append(ops, kvop.NextRevision())
+				ops = append(ops, model.NextRevision())
 			}
 			ops = append(ops, revision...)
 		}

@@ -41,7 +41,7 @@ type writer struct {
 	session *coord.Session
 	store   Store
 	leases  *backup.LeaseKeeper
-	// raised is set if the store has raised its revision, and so also accepts kvop.NextRevision.
+	// raised is set if the store has raised its revision, and so also accepts model.NextRevision.
 	raised bool
 	batch  batch
 	// follows is set by Follow, which runs for so long that clients may move to the store meanwhile.

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
+	"github.com/ledgerkv/ledgerkv/internal/node/replica"
+	"github.com/ledgerkv/ledgerkv/internal/node/request"
 	"github.com/ledgerkv/ledgerkv/kv/internal/leaderwait"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/ledger"
@@ -15,7 +17,7 @@ import (
 
 // Append appends one entry on any replica. It sets timing, even if it fails.
 func Append(
-	ctx context.Context, g *node.Group, ack model.Ack, body []byte, timing *node.Timing,
+	ctx context.Context, g *replica.Group, ack model.Ack, body []byte, timing *request.Timing,
 ) (model.Appended, error) {
 	receipt, err := appendBodies(ctx, g, ack, body)
 	*timing = receipt.Timing
@@ -24,7 +26,7 @@ func Append(
 
 // AppendBatch is Append for consecutive entries.
 func AppendBatch(
-	ctx context.Context, g *node.Group, ack model.Ack, bodies [][]byte, timing *node.Timing,
+	ctx context.Context, g *replica.Group, ack model.Ack, bodies [][]byte, timing *request.Timing,
 ) ([]model.Appended, error) {
 	if len(bodies) == 0 || len(bodies) > rpc.MaxList {
 		return nil, invalid("entries", "expected 1 to %d, found %d", rpc.MaxList, len(bodies))
@@ -41,9 +43,9 @@ func AppendBatch(
 	return all, nil
 }
 
-func appendBodies(ctx context.Context, g *node.Group, ack model.Ack, bodies ...[]byte) (node.Receipt, error) {
+func appendBodies(ctx context.Context, g *replica.Group, ack model.Ack, bodies ...[]byte) (request.Receipt, error) {
 	if ack > model.AckAll {
-		return node.Receipt{}, invalid("ack",
+		return request.Receipt{}, invalid("ack",
 			"expected an acknowledgement by quorum (0), leader (1) or all (2), found %d", ack)
 	}
 	receipt, err := leaderwait.Append(ctx, g, node.Ack(ack), bodies...)
@@ -60,7 +62,7 @@ func appended(at node.Proposed) model.Appended {
 // Await waits until Get can answer for index. A committed entry never changes, so any replica that
 // has it can return it. Only a linearizable read, which barrier performs, can tell that there is
 // none yet.
-func Await(g *node.Group, index model.Index, barrier func() error) error {
+func Await(g *replica.Group, index model.Index, barrier func() error) error {
 	if index == 0 {
 		return invalid("index", "expected 1 or more, found 0")
 	}
@@ -71,7 +73,7 @@ func Await(g *node.Group, index model.Index, barrier func() error) error {
 }
 
 // Get reads a committed entry from this replica. The body must not be modified.
-func Get(g *node.Group, index model.Index) (model.Record, error) {
+func Get(g *replica.Group, index model.Index) (model.Record, error) {
 	record, err := g.Record(index)
 	if err != nil {
 		return model.Record{}, translate(err)
@@ -87,7 +89,7 @@ func recordOf(r *ledger.Record) model.Record {
 }
 
 // Trim removes the entries below first, on any replica.
-func Trim(ctx context.Context, g *node.Group, first model.Index) error {
+func Trim(ctx context.Context, g *replica.Group, first model.Index) error {
 	return translate(leaderwait.Limit(ctx, g, func(ctx context.Context) error { return g.Trim(ctx, first) }))
 }
 

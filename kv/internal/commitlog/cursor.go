@@ -9,6 +9,8 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/api/backup/revisions"
 	"github.com/ledgerkv/ledgerkv/internal/api/limits/budget"
+	"github.com/ledgerkv/ledgerkv/internal/node/instance"
+	"github.com/ledgerkv/ledgerkv/internal/node/replica"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -55,7 +57,7 @@ type Wait func(ctx context.Context, end model.Index) (grown bool, err error)
 
 // NewCursor returns a cursor that reads about batchBytes at a time. from and term are as in
 // model.FollowOptions. The entries are charged to hold, which may be nil.
-func NewCursor(g *node.Group, hold *budget.Hold, from model.Index, term uint64, batchBytes int) *Cursor {
+func NewCursor(g *replica.Group, hold *budget.Hold, from model.Index, term uint64, batchBytes int) *Cursor {
 	first := max(from, 1)
 	return &Cursor{
 		reader: g.Ledger().Reader(first), log: g, hold: hold, limit: batchBytes, oldest: from == 0,
@@ -68,7 +70,7 @@ func NewCursor(g *node.Group, hold *budget.Hold, from model.Index, term uint64, 
 // It also checks a reader that sends no term, as the first releases did. In a restored cluster
 // it fails with model.ErrRestored if the entry before from is not committed, because the reader saw
 // it in the lost log. It may wait for a leader. n is nil if the node is not known yet.
-func CheckStart(ctx context.Context, n *node.Node, g *node.Group, from model.Index, term uint64) error {
+func CheckStart(ctx context.Context, n *instance.Node, g *replica.Group, from model.Index, term uint64) error {
 	if err := g.WaitTrims(ctx, from); err != nil {
 		return err
 	}

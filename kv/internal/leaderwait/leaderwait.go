@@ -9,6 +9,8 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/api/limits/budget"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/internal/base/outcome"
+	"github.com/ledgerkv/ledgerkv/internal/node/replica"
+	"github.com/ledgerkv/ledgerkv/internal/node/request"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
@@ -18,7 +20,7 @@ const checkInterval = 250 * time.Millisecond
 
 // Limit calls do, which may wait for a leader. For a port's request, it cancels do once the replica has
 // been without a leader for a while. The error is then node.ErrBehind, unless do's is uncertain.
-func Limit(ctx context.Context, g *node.Group, do func(context.Context) error) error {
+func Limit(ctx context.Context, g *replica.Group, do func(context.Context) error) error {
 	if _, fromPort := budget.Lookup(ctx); !fromPort {
 		return do(ctx)
 	}
@@ -31,8 +33,8 @@ func Limit(ctx context.Context, g *node.Group, do func(context.Context) error) e
 	return fault.Guard(ctx, checkInterval, cutOff, do)
 }
 
-// Await is node.Group.AwaitLeader within Limit.
-func Await(ctx context.Context, g *node.Group, after uint64) (role node.RoleState, err error) {
+// Await is replica.Group.AwaitLeader within Limit.
+func Await(ctx context.Context, g *replica.Group, after uint64) (role node.RoleState, err error) {
 	err = Limit(ctx, g, func(ctx context.Context) (err error) {
 		role, err = g.AwaitLeader(ctx, after)
 		return err
@@ -42,10 +44,10 @@ func Await(ctx context.Context, g *node.Group, after uint64) (role node.RoleStat
 
 // Append is a forwarding node.Group.Append within Limit. Limit needs a timer, so a leader first tries
 // without it.
-func Append(ctx context.Context, g *node.Group, ack node.Ack, bodies ...[]byte) (node.Receipt, error) {
-	forward := node.AppendOptions{Ack: ack, Forward: true}
+func Append(ctx context.Context, g *replica.Group, ack node.Ack, bodies ...[]byte) (request.Receipt, error) {
+	forward := replica.AppendOptions{Ack: ack, Forward: true}
 	if role := g.Role(); role.Role == raft.Leader {
-		receipt, err := g.Append(ctx, node.AppendOptions{Ack: ack}, bodies...)
+		receipt, err := g.Append(ctx, replica.AppendOptions{Ack: ack}, bodies...)
 		refused := errors.Is(err, node.ErrNotLeader) || errors.Is(err, node.ErrNotAdmitted)
 		if !refused || errors.Is(err, node.ErrUncertain) {
 			return receipt, err
@@ -57,13 +59,13 @@ func Append(ctx context.Context, g *node.Group, ack node.Ack, bodies ...[]byte) 
 }
 
 // AppendAfterElection is like Append, but fails with *node.NotLeaderError if another node leads.
-func AppendAfterElection(ctx context.Context, g *node.Group, body []byte) (node.Receipt, error) {
-	return appendLimited(outcome.AfterElection(ctx), g, node.AppendOptions{}, [][]byte{body})
+func AppendAfterElection(ctx context.Context, g *replica.Group, body []byte) (request.Receipt, error) {
+	return appendLimited(outcome.AfterElection(ctx), g, replica.AppendOptions{}, [][]byte{body})
 }
 
 func appendLimited(
-	ctx context.Context, g *node.Group, opts node.AppendOptions, bodies [][]byte,
-) (receipt node.Receipt, err error) {
+	ctx context.Context, g *replica.Group, opts replica.AppendOptions, bodies [][]byte,
+) (receipt request.Receipt, err error) {
 	err = Limit(ctx, g, func(ctx context.Context) (err error) {
 		receipt, err = g.Append(ctx, opts, bodies...)
 		return err

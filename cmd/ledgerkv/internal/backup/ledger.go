@@ -15,6 +15,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/identity"
+	"github.com/ledgerkv/ledgerkv/internal/node/instance"
 	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/node"
 )
@@ -265,7 +266,7 @@ func filesOf(dir string) (fs.FS, error) {
 	if dir == "" {
 		return fs.ReadOnly, nil
 	}
-	files, err := node.View(fs.ReadOnly, dir)
+	files, err := instance.View(fs.ReadOnly, dir)
 	if err != nil {
 		return fs.ReadOnly, err
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/output"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/node"
+	"github.com/ledgerkv/ledgerkv/node/model"
 )
 
 func recoverVerb() cli.Verb {
@@ -137,7 +138,7 @@ type recoveredGroupJSON struct {
 	Lost    []string      `json:"lost,omitempty"`
 }
 
-func newRecoveryJSON(r *node.Recovery, recovered bool) RecoveryJSON {
+func newRecoveryJSON(r *model.Recovery, recovered bool) RecoveryJSON {
 	j := RecoveryJSON{Recovered: recovered, Node: r.Node, Timeline: r.Timeline, Notes: r.Notes}
 	for _, g := range r.Groups {
 		j.Groups = append(j.Groups, recoveredGroupJSON{

@@ -14,6 +14,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/identity"
+	"github.com/ledgerkv/ledgerkv/internal/node/admission"
 	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/raft"
@@ -59,7 +60,7 @@ func verifyNode(source config.Source, live bool) nodeFileJSON {
 			j.fault(err)
 		}
 	}
-	id, err := node.ReadIdentity(fs.ReadOnly, dir)
+	id, err := admission.ReadIdentity(fs.ReadOnly, dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		err = fmt.Errorf("there are groups and no node file, "+
 			"which records the node's known peers and its groups: %w", err)
@@ -98,7 +99,7 @@ func verifyNode(source config.Source, live bool) nodeFileJSON {
 }
 
 // checkJournalTail reports a last record that the node will drop.
-func (j *nodeFileJSON) checkJournalTail(id *node.Identity) {
+func (j *nodeFileJSON) checkJournalTail(id *admission.Identity) {
 	offset, err := journal.BrokenTail(fs.ReadOnly, j.Dir, id.Directory)
 	if err != nil {
 		j.fault(err)
@@ -110,7 +111,7 @@ func (j *nodeFileJSON) checkJournalTail(id *node.Identity) {
 }
 
 // checkCluster reads the cluster file, and compares it with the catalog on disk.
-func (j *nodeFileJSON) checkCluster(files fs.FS, id *node.Identity) {
+func (j *nodeFileJSON) checkCluster(files fs.FS, id *admission.Identity) {
 	f, err := identity.Load(fs.ReadOnly, j.Dir, id.Directory)
 	if err != nil {
 		j.fault(err)
@@ -157,7 +158,7 @@ func (j *nodeFileJSON) addPeersOf(in *ledger.Inspection, self raft.NodeID) {
 }
 
 // check compares a group on disk with its entry in the node file.
-func (j *nodeFileJSON) check(files fs.FS, id *node.Identity, g node.HeldGroup) {
+func (j *nodeFileJSON) check(files fs.FS, id *admission.Identity, g node.HeldGroup) {
 	dir := filepath.Join(j.Dir, datadir.GroupsDir, datadir.ReplicaName(g.ID))
 	in, err := ledger.Inspect(files, dir)
 	if err != nil {

@@ -11,6 +11,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/identity"
+	"github.com/ledgerkv/ledgerkv/internal/node/admission"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/secure"
 )
@@ -89,6 +90,6 @@ func hasPeers(dir string, c *config.Config) bool {
 	if len(c.Members()) > 1 || c.Joins() || c.AllowJoin || len(c.Seeds) > 0 {
 		return true
 	}
-	held, err := node.ReadIdentity(nil, dir)
+	held, err := admission.ReadIdentity(nil, dir)
 	return err == nil && len(held.Pins) > 0
 }

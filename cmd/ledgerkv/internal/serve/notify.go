@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/node"
+	"github.com/ledgerkv/ledgerkv/internal/node/process"
 )
 
 // The states that a node reports to systemd.
@@ -63,7 +63,7 @@ func watchdogTimeout(getenv func(string) string) time.Duration {
 //
 // Unlike /livez, it ignores a stopped replica. That usually needs an operator, and repeated restarts
 // would interrupt the node's other groups.
-func startHeartbeat(timeout time.Duration, loops func() []node.LoopState, stopping <-chan struct{},
+func startHeartbeat(timeout time.Duration, loops func() []process.LoopState, stopping <-chan struct{},
 	beat func()) (stop func()) {
 	if timeout == 0 {
 		return func() {}
@@ -73,7 +73,7 @@ func startHeartbeat(timeout time.Duration, loops func() []node.LoopState, stoppi
 		case <-stopping:
 			return true
 		default:
-			return !slices.ContainsFunc(loops(), func(l node.LoopState) bool { return l.Stalled > 0 })
+			return !slices.ContainsFunc(loops(), func(l process.LoopState) bool { return l.Stalled > 0 })
 		}
 	}
 	done := make(chan struct{})

@@ -12,15 +12,15 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/ledgerkv/ledgerkv/node"
+	"github.com/ledgerkv/ledgerkv/internal/node/process"
 )
 
 func TestAStalledLoopWithholdsHeartbeatsExceptDuringShutdown(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		var stalled, beats atomic.Int64
-		loops := func() []node.LoopState {
-			return []node.LoopState{{Name: "ticker"}, {Name: "syncer", Stalled: time.Duration(stalled.Load())}}
+		loops := func() []process.LoopState {
+			return []process.LoopState{{Name: "ticker"}, {Name: "syncer", Stalled: time.Duration(stalled.Load())}}
 		}
 		beatsPerMinute := func(stall time.Duration) int {
 			stalled.Store(int64(stall))

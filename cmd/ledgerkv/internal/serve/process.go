@@ -20,6 +20,8 @@ import (
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/tracing"
 	"github.com/ledgerkv/ledgerkv/internal/base/logging"
 	"github.com/ledgerkv/ledgerkv/internal/base/memlimit"
+	"github.com/ledgerkv/ledgerkv/internal/node/bridge"
+	"github.com/ledgerkv/ledgerkv/internal/node/process"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/node"
 )
@@ -85,7 +87,7 @@ func serve(ctx context.Context, end context.CancelCauseFunc, dir, version string
 		return withAdvice(err)
 	}
 	notifySystemd(log, stateReady)
-	loops := func() []node.LoopState { return h.Node().LoopStates() } // The host may replace its node.
+	loops := func() []process.LoopState { return bridge.Node(h.Node()).LoopStates() } // The host may replace its node.
 	stopHeartbeat := startHeartbeat(watchdogTimeout(os.Getenv), loops, ctx.Done(),
 		func() { notifySystemd(log, stateAlive) })
 	defer stopHeartbeat()
@@ -160,7 +162,7 @@ func joinCommand(c *config.Config) string {
 
 func isMember(h *kv.Host) bool {
 	return slices.ContainsFunc(h.Node().Groups(), func(g *node.Group) bool {
-		_, in := g.Self()
+		_, in := bridge.Group(g).Self()
 		return in
 	})
 }

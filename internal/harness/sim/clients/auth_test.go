@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/client"
+	"github.com/ledgerkv/ledgerkv/internal/node/bridge"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv/access"
 )
@@ -48,7 +49,7 @@ func (r *run) startAuthSwitch() *authSwitch {
 	r.startEmbedded("authentication switch", s.advance)
 	r.startEmbedded("checker of access states", func(a *actor) {
 		for i := range a.cluster.Size() {
-			a.checkAuth(i, kvmachine.Of(a.cluster.Store(i).Group()).Access())
+			a.checkAuth(i, kvmachine.Of(bridge.Group(a.cluster.Store(i).Group())).Access())
 		}
 		a.progressed()
 	})

@@ -7,7 +7,6 @@ import (
 	"reflect"
 	"testing"
 
-	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -79,10 +78,10 @@ func (m *imports) importOnce(a *actor) {
 		keys := a.random.Perm(importKeys)
 		x := importedRevision{id, fmt.Sprint("import/", keys[0]), fmt.Sprint("import/", keys[1])}
 		if i > 0 {
-			ops = append(ops, kvop.NextRevision())
+			ops = append(ops, model.NextRevision())
 		}
 		if a.random.IntN(4) == 0 { // This changes nothing, so it takes no revision.
-			ops = append(ops, model.Delete([]byte("missing")), kvop.NextRevision())
+			ops = append(ops, model.Delete([]byte("missing")), model.NextRevision())
 		}
 		revisions[i], ops = x, append(ops, model.Delete([]byte(x.deleted)), model.Put([]byte(x.put), value))
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/memlimit"
+	"github.com/ledgerkv/ledgerkv/internal/node/bridge"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
@@ -178,7 +179,7 @@ func (s *shortage) smallKey() string {
 func (s *shortage) checkHistoryIsTrimmed() {
 	for range shortHeap / 2 / bulkyBytes {
 		require.NoError(s.t, s.put(s.anyStore(), bulkyKey(s.random.IntN(s.bulky)), bulkyBytes), "a replacing put")
-		used := kvmachine.MemoryOf(kvmachine.Of(s.cluster.Store(s.short).Group()))
+		used := kvmachine.MemoryOf(kvmachine.Of(bridge.Group(s.cluster.Store(s.short).Group())))
 		require.Less(s.t, used.Live+used.History, int64(shortHeap*3/4), "the memory of data and history")
 	}
 	time.Sleep(settleTime)
@@ -219,7 +220,7 @@ func (s *shortage) checkGrowthResumes() {
 // checkReplicas checks that each replica has exactly the acknowledged writes, and the same history.
 func (s *shortage) checkReplicas() {
 	time.Sleep(settleTime)
-	first := kvmachine.Of(s.cluster.Store(0).Group())
+	first := kvmachine.Of(bridge.Group(s.cluster.Store(0).Group()))
 	require.Positive(s.t, first.Compacted())
 	for i := range s.cluster.Size() {
 		db, id := s.cluster.Store(i), s.cluster.ID(i)
@@ -229,7 +230,7 @@ func (s *shortage) checkReplicas() {
 		for _, item := range content.Items {
 			require.True(s.t, bytes.Equal(s.want[string(item.Key)], item.Value), "the value of %s on %s", item.Key, id)
 		}
-		m := kvmachine.Of(db.Group())
+		m := kvmachine.Of(bridge.Group(db.Group()))
 		require.Equal(s.t, first.Revision(), m.Revision(), "the revision of %s", id)
 		require.Equal(s.t, first.Compacted(), m.Compacted(), "the oldest revision of %s", id)
 		require.Equal(s.t, kvmachine.RecordedSettings(first), kvmachine.RecordedSettings(m), "the records of %s", id)

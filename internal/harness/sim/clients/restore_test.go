@@ -16,6 +16,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/internal/api/backup/revisions"
 	"github.com/ledgerkv/ledgerkv/internal/harness/enginetest"
+	"github.com/ledgerkv/ledgerkv/internal/node/config"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/coord"
@@ -24,6 +25,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/stream"
 	"github.com/ledgerkv/ledgerkv/node"
+	nodemodel "github.com/ledgerkv/ledgerkv/node/model"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
@@ -93,10 +95,10 @@ func (c *restorable) configure(_ int, opts *kv.HostOptions) {
 	c.restored = c.restores
 	restore := node.RestoreOptions{Dir: o.Dir, ID: o.ID, Cluster: o.Cluster, FS: o.FS, Clock: o.Clock,
 		Lineage: c.lineage,
-		Begin: func(_ node.HeldGroup, now, written time.Time) (node.FirstCommand, error) {
+		Begin: func(_ node.HeldGroup, now, written time.Time) (nodemodel.FirstCommand, error) {
 			floor, err := revisions.Floor(now, written, 0, 0)
 			c.floor = floor
-			return node.FirstCommand{Format: kvmachine.FormatRaise, Body: kvmachine.AppendRaise(nil, floor)}, err
+			return nodemodel.FirstCommand{Format: kvmachine.FormatRaise, Body: kvmachine.AppendRaise(nil, floor)}, err
 		}}
 	for group, records := range c.logs {
 		data := node.ReplicaData{Group: group, Base: c.bases[group], Records: enginetest.Source(records)}
@@ -429,7 +431,7 @@ func TestRaiseRevisionWorksOnOldDataWhileAMemberIsDown(t *testing.T) {
 		c.Crash(2)
 		c.Stop(0)
 		c.Stop(1)
-		format = node.HighestFormat
+		format = config.HighestFormat
 		c.Restart(0)
 		c.Restart(1)
 		time.Sleep(5 * time.Second)

@@ -19,6 +19,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
 	"github.com/ledgerkv/ledgerkv/node"
+	"github.com/ledgerkv/ledgerkv/node/model"
 )
 
 var (
@@ -165,10 +166,10 @@ func (r *run) configure(i int, opts *kv.HostOptions) {
 	store.SegmentSize, store.ImageEveryBytes, store.KeepBytes, store.KeepHistory = 1<<16, 1<<16, 1, -1
 	log.SegmentSize, log.KeepBytes = 1<<16, 1<<17
 	opts.Groups = append(opts.Groups, r.sequencerOptions(i))
-	opts.Node.Hooks.Image = func(group node.GroupID, event node.SnapshotEvent, _ node.Index) {
-		if event == node.SnapshotInstalled && group == sequencerID {
+	opts.Node.Hooks.Image = func(group node.GroupID, event model.SnapshotEvent, _ node.Index) {
+		if event == model.SnapshotInstalled && group == sequencerID {
 			r.reached.add("machine installed")
-		} else if event == node.SnapshotInstalled {
+		} else if event == model.SnapshotInstalled {
 			r.reached.add("snapshot installed")
 		}
 	}

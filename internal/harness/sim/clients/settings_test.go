@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/node/bridge"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv"
 )
@@ -82,7 +83,7 @@ func (s *memberSettings) check(i int) (current int) {
 	if group.Serving() != nil {
 		return 0 // Its machine may be partly filled from a snapshot.
 	}
-	m := kvmachine.Of(group)
+	m := kvmachine.Of(bridge.Group(group))
 	if compacted := m.Compacted(); !r.history.mayBeCompacted(compacted) {
 		r.failf("%s is compacted to revision %d, although %s keeps its whole history",
 			r.cluster.ID(i), compacted, r.cluster.ID(keeper))

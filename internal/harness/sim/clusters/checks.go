@@ -4,6 +4,7 @@ import (
 	"errors"
 	"strconv"
 
+	"github.com/ledgerkv/ledgerkv/internal/node/replica"
 	"github.com/ledgerkv/ledgerkv/node"
 )
 
@@ -59,7 +60,7 @@ func (c *cluster) checkGroupID(listed node.ClusterGroup) {
 	g.ID = listed.ID
 }
 
-func (h *host) checkReplica(r *node.Group) {
+func (h *host) checkReplica(r *replica.Group) {
 	state, g := r.Role(), h.cluster.group(r.ID())
 	if !errors.Is(state.Err, node.ErrGroupDropped) {
 		h.checkError(state.Err)

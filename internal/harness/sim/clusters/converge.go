@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/ledgerkv/ledgerkv/node"
+	"github.com/ledgerkv/ledgerkv/raft"
 )
 
 // settle waits until the clusters are as the operator wants them, and checks their data.
@@ -101,7 +101,7 @@ func (c *cluster) groupDivergence(g *group, members []*host) error {
 	return nil
 }
 
-func compareRoles(c node.Configuration, members []*host, roleOf func(*host) role) error {
+func compareRoles(c raft.Configuration, members []*host, roleOf func(*host) role) error {
 	count := 0
 	for _, h := range members {
 		if m, _ := c.Member(h.id); roleIn(c, h.id) != roleOf(h) || m.Promote {
@@ -122,11 +122,11 @@ func (c *cluster) catalogDivergence(h *host, members []*host) error {
 	if len(c.hosts) == 1 && len(view.Nodes) == 0 {
 		return nil // A node that is alone needs no catalog.
 	}
-	var listed node.Configuration
+	var listed raft.Configuration
 	for _, n := range view.Nodes {
-		listed.Members = append(listed.Members, node.Member{ID: n.ID, Voter: n.Voter})
+		listed.Members = append(listed.Members, raft.Member{ID: n.ID, Voter: n.Voter})
 	}
-	slices.SortFunc(listed.Members, func(a, b node.Member) int { return cmp.Compare(a.ID, b.ID) })
+	slices.SortFunc(listed.Members, func(a, b raft.Member) int { return cmp.Compare(a.ID, b.ID) })
 	roleOf := func(h *host) role { return h.role }
 	if err := cmp.Or(compareRoles(listed, members, roleOf), compareRoles(view.Catalog, members, roleOf)); err != nil {
 		return err

@@ -6,6 +6,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
 	"github.com/ledgerkv/ledgerkv/node"
+	"github.com/ledgerkv/ledgerkv/raft"
 )
 
 // deployment is the state of a run with a service. The service's replicas are the members of the main cluster.
@@ -37,7 +38,7 @@ type deployment struct {
 	// state is the latest catalog on any node. committed has the latest committed members of each group,
 	// including the catalog.
 	state     *catalog.State
-	committed map[node.GroupID]node.ConfigurationEntry
+	committed map[node.GroupID]raft.ConfigurationEntry
 	// catchUpTo has each group's last acknowledged write as of the start of the current wait for convergence.
 	catchUpTo map[node.GroupID]node.Index
 }
@@ -68,7 +69,7 @@ var cleanSteps = []Step{
 func (w *world) playDeployment() {
 	d := &deployment{
 		world: w, byDirectory: map[node.UUID]*host{}, state: &catalog.State{},
-		committed: map[node.GroupID]node.ConfigurationEntry{},
+		committed: map[node.GroupID]raft.ConfigurationEntry{},
 	}
 	w.deployment = d
 	w.fragile = true // The faults must often outlast the time after which a node is absent.

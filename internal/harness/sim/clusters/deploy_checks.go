@@ -6,7 +6,9 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
+	"github.com/ledgerkv/ledgerkv/internal/node/replica"
 	"github.com/ledgerkv/ledgerkv/node"
+	"github.com/ledgerkv/ledgerkv/raft"
 )
 
 // This file has the checks of a service that hold at all times. See also deploy_clients.go.
@@ -37,7 +39,7 @@ func (d *deployment) followMembers(h *host) {
 	}
 }
 
-func (d *deployment) checkMembers(r *node.Group, next node.ConfigurationEntry) {
+func (d *deployment) checkMembers(r *replica.Group, next raft.ConfigurationEntry) {
 	before, after := d.committed[r.ID()].Configuration, next.Configuration
 	d.tracef("    %s commits %v", r.Name(), after)
 	floor := d.fewest
@@ -51,7 +53,7 @@ func (d *deployment) checkMembers(r *node.Group, next node.ConfigurationEntry) {
 	}
 }
 
-func (d *deployment) checkFixedRoles(r *node.Group, c node.Configuration) {
+func (d *deployment) checkFixedRoles(r *replica.Group, c raft.Configuration) {
 	for _, h := range d.hosts {
 		switch {
 		case h.fixing:
@@ -177,7 +179,7 @@ func (d *deployment) noteStranded() {
 }
 
 // tolerance returns how many more voters a configuration can lose, if it has only the replicas other than lost.
-func (d *deployment) tolerance(c node.Configuration, lost ...*host) int {
+func (d *deployment) tolerance(c raft.Configuration, lost ...*host) int {
 	of := func(voters []node.NodeID) int {
 		left := filter(d.hosts, func(h *host) bool { return slices.Contains(voters, h.id) && !slices.Contains(lost, h) })
 		return len(left) - len(voters)/2 - 1
@@ -241,7 +243,7 @@ func (d *deployment) movesHaveEnded() error {
 	for _, g := range d.main.liveGroups() {
 		x := d.state.Placed(g.ID)
 		for _, h := range d.departed {
-			removes := func(goal catalog.Goal) bool { return goal.ID == h.id && goal.Kind == node.RemoveMember }
+			removes := func(goal catalog.Goal) bool { return goal.ID == h.id && goal.Kind == raft.RemoveMember }
 			if x != nil && d.votesIn(g.ID, h) && slices.ContainsFunc(x.Goals, removes) {
 				return fmt.Errorf("%v votes in group %q: %v", h, g.Name, d.committed[g.ID].Configuration)
 			}
@@ -261,7 +263,7 @@ func (d *deployment) groupsHaveLeaders() error {
 }
 
 // leading returns the ready leader of a group with the highest term, or nil.
-func (d *deployment) leading(id node.GroupID) (found *node.Group) {
+func (d *deployment) leading(id node.GroupID) (found *replica.Group) {
 	for _, h := range filter(d.hosts, (*host).up) {
 		for _, r := range h.allReplicas() {
 			if r.ID() == id && r.Role().Ready && (found == nil || r.Role().Term > found.Role().Term) {

@@ -3,14 +3,14 @@ package clusters
 import (
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/node"
+	"github.com/ledgerkv/ledgerkv/internal/node/replica"
 )
 
 // availableWithin bounds a write on a ready replica while nothing fails. An election would take longer.
 const availableWithin = electionTimeout + 2*tick
 
-// request is a client's write on a replica, which is repeated until it succeeds.
-type request struct {
+// clientRequest is a client's write on a replica, which is repeated until it succeeds.
+type clientRequest struct {
 	group *group
 	began time.Duration
 	// bounded: nothing has failed since before it began.
@@ -27,7 +27,7 @@ func (d *deployment) serve(h *host) {
 		x = nil
 	}
 	if x == nil && h.serves() && !d.writesPaused && d.oneIn(2*len(d.hosts)) {
-		x = &request{group: pick(d.random, d.main.groups), began: d.now, bounded: true}
+		x = &clientRequest{group: pick(d.random, d.main.groups), began: d.now, bounded: true}
 	}
 	if x != nil && !h.takesWrites(x.group) {
 		x = nil
@@ -42,7 +42,7 @@ func (d *deployment) serve(h *host) {
 			x.group.Name, h, availableWithin, x.err)
 	}
 	if !x.pending {
-		x.err = h.write(h.replica(x.group), node.AppendOptions{Async: true, Forward: true}, x)
+		x.err = h.write(h.replica(x.group), replica.AppendOptions{Async: true, Forward: true}, x)
 		x.pending = x.err == nil
 	}
 }

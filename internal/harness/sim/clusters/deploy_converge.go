@@ -7,7 +7,9 @@ import (
 	"slices"
 
 	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
+	"github.com/ledgerkv/ledgerkv/internal/node/replica"
 	"github.com/ledgerkv/ledgerkv/node"
+	"github.com/ledgerkv/ledgerkv/raft"
 )
 
 // settle waits until the cluster has the voters that its options and its operator ask for, and checks its data.
@@ -132,10 +134,10 @@ func checkSpread(holders, movable, candidates []*host) error {
 
 // settledMembers returns a group's members, or an error unless they are committed and final, the catalog has
 // them all, and the running ones have caught up.
-func (d *deployment) settledMembers(id node.GroupID) (node.Configuration, error) {
+func (d *deployment) settledMembers(id node.GroupID) (raft.Configuration, error) {
 	leader := d.leading(id)
 	if leader == nil {
-		return node.Configuration{}, errors.New("it has no leader")
+		return raft.Configuration{}, errors.New("it has no leader")
 	}
 	active := leader.Members()
 	c := active.Configuration
@@ -150,7 +152,7 @@ func (d *deployment) settledMembers(id node.GroupID) (node.Configuration, error)
 	applied := max(active.ID.Index, d.catchUpTo[id])
 	for _, h := range d.replicas() {
 		m, member := c.Member(h.id)
-		caughtUp := slices.ContainsFunc(h.allReplicas(), func(r *node.Group) bool {
+		caughtUp := slices.ContainsFunc(h.allReplicas(), func(r *replica.Group) bool {
 			return r.ID() == id && r.Applied() >= applied && r.Recovering() == nil
 		})
 		switch {

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
-	"github.com/ledgerkv/ledgerkv/node"
+	"github.com/ledgerkv/ledgerkv/raft"
 )
 
 // This file has the rare membership commands in a service. They win over the cluster's own choice.
@@ -19,7 +19,7 @@ func (d *deployment) chooseForOperator() *host {
 	}))
 }
 
-func (d *deployment) fix(h *host, r role, change node.MemberChange) bool {
+func (d *deployment) fix(h *host, r role, change raft.MemberChange) bool {
 	h.fixed = r
 	h.fixing = true
 	d.changeCluster(change)
@@ -31,7 +31,7 @@ func (d *deployment) fixVoter() bool {
 	if h == nil || slices.ContainsFunc(d.replicas(), func(x *host) bool { return x.fixed == voter }) {
 		return false
 	}
-	return d.fix(h, voter, node.MemberChange{Kind: node.PromoteMember, ID: h.id})
+	return d.fix(h, voter, raft.MemberChange{Kind: raft.PromoteMember, ID: h.id})
 }
 
 func (d *deployment) fixLearner() bool {
@@ -40,7 +40,7 @@ func (d *deployment) fixLearner() bool {
 		return false
 	}
 	d.taken++
-	return d.fix(h, learner, node.MemberChange{Kind: node.DemoteMember, ID: h.id})
+	return d.fix(h, learner, raft.MemberChange{Kind: raft.DemoteMember, ID: h.id})
 }
 
 // expel removes a node that runs or has stopped. It then restarts with its disk, and must stay outside.
@@ -57,7 +57,7 @@ func (d *deployment) expel() bool {
 	h.fixing = true
 	h.disturbed = true
 	d.taken++
-	d.changeCluster(node.MemberChange{Kind: node.RemoveMember, ID: h.id})
+	d.changeCluster(raft.MemberChange{Kind: raft.RemoveMember, ID: h.id})
 	d.settle()
 	h.stop(false)
 	d.moveTo(h, d.freeAddress())

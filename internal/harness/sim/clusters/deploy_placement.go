@@ -9,6 +9,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/base/disk"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
 	"github.com/ledgerkv/ledgerkv/node"
+	"github.com/ledgerkv/ledgerkv/raft"
 )
 
 // This file has the steps and checks of where placed replicas go.
@@ -130,7 +131,7 @@ func (d *deployment) createOnAll() {
 		spec.Replicas = placedReplicas
 		spec.Settings = fmt.Sprint(len(d.main.groups))
 		d.main.addGroup(0, name, false).replicas = placedReplicas
-		if _, err := h.node.Internal().CreateGroup(spec); err != nil {
+		if _, err := h.node.Harness().CreateGroup(spec); err != nil {
 			violate("%v can't create group %q: %w", h, name, err)
 		}
 		names = append(names, name)
@@ -160,11 +161,12 @@ func (d *deployment) moveByHand() bool {
 	from := slices.MinFunc(filter(d.replicas(), func(h *host) bool { return d.votesIn(g.ID, h) }), byCount)
 	to := slices.MaxFunc(filter(d.replicas(), func(h *host) bool { return !d.votesIn(g.ID, h) }), byCount)
 	d.tracef("the operator moves group %q from %v to %v", g.Name, from, to)
-	change := node.MemberChange{Kind: node.AddLearner, ID: to.id, Address: to.address(), Promote: true, Replaces: from.id}
+	change := raft.MemberChange{Kind: raft.AddLearner, ID: to.id, Address: to.address(), Promote: true,
+		Replaces: from.id}
 	seen := d.committed[g.ID].ID
 	d.await("an operator's move does not end", func() error {
 		if r := d.leading(g.ID); r != nil && r.Members().ID == seen {
-			_, _ = r.Internal().SubmitChangeAnywhere([]node.MemberChange{change}, &seen) // The members show the outcome.
+			_, _ = r.SubmitChangeAnywhere([]raft.MemberChange{change}, &seen) // The members show the outcome.
 		}
 		c := d.committed[g.ID].Configuration
 		return need(!c.Joint && c.IsVoter(to.id) && !c.IsVoter(from.id), "%q has %v", g.Name, c)
@@ -204,7 +206,7 @@ func (d *deployment) replicaCounts() map[*host]int {
 // awaitEndOfMoves requires that the groups stop changing their members.
 func (d *deployment) awaitEndOfMoves() {
 	due := d.now + spreadWithin
-	same := func(a, b node.ConfigurationEntry) bool { return a.ID == b.ID }
+	same := func(a, b raft.ConfigurationEntry) bool { return a.ID == b.ID }
 	for {
 		before := maps.Clone(d.committed)
 		d.sleep(movesRestFor)

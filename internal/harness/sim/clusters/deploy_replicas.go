@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/node/replica"
 	"github.com/ledgerkv/ledgerkv/node"
 )
 
@@ -18,8 +19,8 @@ const (
 	handOverBound = 3 * tick
 )
 
-// instance is what a deployment knows about a host.
-type instance struct {
+// deployed is what a deployment knows about a host.
+type deployed struct {
 	// fixed is the role that an operator has asked for, and fixing is set until the cluster has converged to it.
 	fixed  role
 	fixing bool
@@ -35,7 +36,7 @@ type lifecycle struct {
 	ready bool
 	// stopAt is when it gets the signal to stop, or 0. leaveBy and closeBy end the two waits that follow.
 	stopAt, leaveBy, closeBy time.Duration
-	request                  *request
+	request                  *clientRequest
 }
 
 func (d *deployment) replicas() []*host { return d.main.members() }
@@ -197,10 +198,10 @@ func (d *deployment) supervise(h *host) {
 	}
 	if h.leaveBy == 0 {
 		h.leaveBy = d.now + leaveBound
-		h.node.Internal().StartLeave()
+		h.node.Harness().StartLeave()
 	}
 	if h.closeBy == 0 {
-		waiting := h.node.Internal().Leaving()
+		waiting := h.node.Harness().Leaving()
 		if d.now >= h.leaveBy && awaitsCopies(waiting) && (d.copiesAreSlow || !d.clean || d.incident) {
 			h.leaveBy += leaveBound // In any other case, checkHandOver reports the wait.
 		}
@@ -211,16 +212,16 @@ func (d *deployment) supervise(h *host) {
 		h.closeBy = d.now + handOverBound
 		h.node.DeclineLeadership(true)
 	}
-	leads := slices.ContainsFunc(h.allReplicas(), func(r *node.Group) bool { return r.Role().Leader == h.id })
+	leads := slices.ContainsFunc(h.allReplicas(), func(r *replica.Group) bool { return r.Role().Leader == h.id })
 	if !leads || d.now >= h.closeBy {
 		h.close()
 	}
 }
 
 // allReplicas returns a running host's replicas, including that of the catalog.
-func (h *host) allReplicas() []*node.Group {
+func (h *host) allReplicas() []*replica.Group {
 	all := h.node.Groups()
-	if r := h.node.Internal().CatalogReplica(); r != nil {
+	if r := h.node.Harness().CatalogReplica(); r != nil {
 		all = append(all, r)
 	}
 	return all

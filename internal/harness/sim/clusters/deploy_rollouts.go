@@ -3,6 +3,7 @@ package clusters
 import (
 	"slices"
 
+	"github.com/ledgerkv/ledgerkv/internal/node/replica"
 	"github.com/ledgerkv/ledgerkv/node"
 )
 
@@ -79,7 +80,7 @@ func (d *deployment) missedVoters() []*host {
 			return d.votesIn(id, x) && d.leading(id) == nil && d.tolerance(d.committed[id].Configuration) < 0
 		}
 		return slices.ContainsFunc(d.groupIDs(), lacksMajority) || slices.ContainsFunc(filter(d.replicas(), (*host).up), func(h *host) bool {
-			return slices.ContainsFunc(h.allReplicas(), func(r *node.Group) bool {
+			return slices.ContainsFunc(h.allReplicas(), func(r *replica.Group) bool {
 				c := r.Members().Configuration
 				return r.Role().Leader == "" && c.IsVoter(x.id) && d.tolerance(c) < 0
 			})

@@ -31,7 +31,7 @@ func (d *deployment) slowBlueGreen() bool {
 	g := d.main.addGroup(0, spec.Name, true)
 	g.replicas = placedReplicas
 	g.padding = slowChunks
-	if _, err := d.catalogLeader().node.Internal().CreateGroup(spec); err != nil {
+	if _, err := d.catalogLeader().node.Harness().CreateGroup(spec); err != nil {
 		violate("group %q can't be created: %w", spec.Name, err)
 	}
 	d.await("a large group keeps its log", func() error {

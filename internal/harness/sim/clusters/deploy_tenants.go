@@ -86,7 +86,7 @@ func (d *deployment) chooseLeader() bool {
 		return false
 	}
 	to := pick(d.random, others)
-	if err := d.leading(id).Internal().StartTransfer(to.id); err != nil {
+	if err := d.leading(id).StartTransfer(to.id); err != nil {
 		violate("the transfer of group %d to %v is refused: %w", id, to, err)
 	}
 	d.sleep(2 * electionTimeout)

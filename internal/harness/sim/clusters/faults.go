@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/harness/manualnet"
+	"github.com/ledgerkv/ledgerkv/internal/node/loop"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/node/transport"
 )
@@ -64,7 +65,7 @@ func (w *world) beginFault(h *host) {
 		w.endLater(h, framesLost, func() { w.network.SetFaults(manualnet.Faults{}) })
 	default:
 		name := pick(w.random, []string{"catalog", "catalog", "syncer", "applier", "images", "provisioner"})
-		h.delayed = h.loops[slices.IndexFunc(h.loops, func(l *node.Loop) bool { return l.Name() == name })]
+		h.delayed = h.loops[slices.IndexFunc(h.loops, func(l *loop.Loop) bool { return l.Name() == name })]
 		w.endLater(h, loopDelayed, func() { h.delayed = nil })
 	}
 }

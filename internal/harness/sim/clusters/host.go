@@ -8,7 +8,12 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/disk"
+	"github.com/ledgerkv/ledgerkv/internal/node/config"
+	"github.com/ledgerkv/ledgerkv/internal/node/instance"
+	"github.com/ledgerkv/ledgerkv/internal/node/loop"
+	"github.com/ledgerkv/ledgerkv/internal/node/replica"
 	"github.com/ledgerkv/ledgerkv/node"
+	"github.com/ledgerkv/ledgerkv/node/model"
 )
 
 // host is a computer with a disk, and the program that runs a node on it.
@@ -16,7 +21,7 @@ type host struct {
 	world    *world
 	cluster  *cluster
 	endpoint node.NodeID
-	settings node.Options
+	settings config.Options
 	role     role
 	founder  bool
 	// established: it has been a voter ever since the cluster last converged.
@@ -53,17 +58,17 @@ type host struct {
 	// off keeps it down. Otherwise it starts at startAt.
 	off     bool
 	startAt time.Duration
-	instance
+	deployed
 	process
 }
 
 // process is the state of a host's running program.
 type process struct {
-	node      *node.Node
+	node      *instance.Node
 	transport *observer
-	loops     []*node.Loop
+	loops     []*loop.Loop
 	// delayed is a loop that gets no turn, or nil.
-	delayed *node.Loop
+	delayed *loop.Loop
 	// opened are the declared groups that it has opened. changed says when to look for placed ones.
 	opened  map[*group]bool
 	changed <-chan struct{}
@@ -81,12 +86,12 @@ func (w *world) newHost(c *cluster, name node.NodeID, r role) *host {
 		role: r, mayVote: r == voter, disk: disk.New(w.random.Uint64()), startAt: w.now + w.upTo(electionTimeout),
 		readers: map[*group]*reader{}, lost: map[*group]node.Index{},
 	}
-	h.settings = node.Options{
+	h.settings = config.Options{
 		Dir: "data", ID: name, AllowJoin: true, Manual: true, Owners: 1, Clock: w,
 		TickInterval: tick, HeartbeatInterval: tick, ElectionTimeout: electionTimeout, QuietAfter: 2 * tick,
 		ScrubBytesPerSecond: -1, KeepDropped: time.Second, Logger: w.logger.With("node", name, "at", h.endpoint),
-		Hooks: node.Hooks{Image: func(_ node.GroupID, event node.SnapshotEvent, _ node.Index) {
-			if event == node.SnapshotInstalled {
+		Hooks: node.Hooks{Image: func(_ node.GroupID, event model.SnapshotEvent, _ node.Index) {
+			if event == model.SnapshotInstalled {
 				w.reached[snapshotInstalled]++
 			}
 		}},
@@ -103,7 +108,7 @@ func (h *host) address() string { return "memory:" + string(h.endpoint) }
 func (h *host) up() bool { return h.node != nil }
 
 // replica returns the host's open replica of a group, or nil.
-func (h *host) replica(g *group) *node.Group {
+func (h *host) replica(g *group) *replica.Group {
 	if h.up() && !h.stray {
 		if r := h.node.Group(g.Name); r != nil && r.ID() == g.ID {
 			return r
@@ -127,11 +132,11 @@ func (h *host) start() {
 		opts.Transport = resolver{h.transport}
 	}
 	opts.Seed = w.random.Uint64()
-	n, err := node.Open(opts)
+	n, err := instance.Open(opts)
 	if err == nil {
 		w.tracef("%v starts", h)
 		h.node = n
-		h.loops = n.Internal().Loops()
+		h.loops = n.Harness().Loops()
 		if w.deployment != nil {
 			w.deployment.byDirectory[n.Directory()] = h
 		}
@@ -193,8 +198,8 @@ func (h *host) tick() {
 	if h.paused {
 		return
 	}
-	h.node.Internal().Tick()
-	h.node.Internal().JoinRound()
+	h.node.Harness().Tick()
+	h.node.Harness().JoinRound()
 	if h.restoreLackedSpace() {
 		h.stop(false) // as the error says
 		return
@@ -251,7 +256,7 @@ func (h *host) followCluster() {
 }
 
 func (h *host) open(g node.HeldGroup) error {
-	opts := node.GroupOptions{ID: g.ID, Name: g.Name, SegmentSize: g.SegmentSize}
+	opts := config.GroupOptions{ID: g.ID, Name: g.Name, SegmentSize: g.SegmentSize}
 	if g.Machine {
 		opts.Factory = machines{h.cluster.group(g.ID)}
 		opts.ImageEveryEntries = 6
@@ -277,7 +282,7 @@ func (h *host) turnLoops() (busy bool) {
 	}
 	w := h.world
 	for i, l := range h.loops {
-		if h.node.Internal().Woken() == 0 {
+		if h.node.Harness().Woken() == 0 {
 			break
 		}
 		if !l.Ready() || l == h.delayed {
@@ -291,7 +296,7 @@ func (h *host) turnLoops() (busy bool) {
 		l.Turn()
 		switch l.Name() {
 		case "peers":
-			h.loops = h.node.Internal().Loops()
+			h.loops = h.node.Harness().Loops()
 		case "catalog":
 			h.catalogTurnAt = w.now
 		}

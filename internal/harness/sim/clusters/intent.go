@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/node"
+	"github.com/ledgerkv/ledgerkv/raft"
 )
 
 // role is what the operator wants a node to be.
@@ -17,7 +18,7 @@ const (
 	voter   role = "voter"
 )
 
-func roleIn(c node.Configuration, id node.NodeID) role {
+func roleIn(c raft.Configuration, id node.NodeID) role {
 	switch m, member := c.Member(id); {
 	case m.Voter:
 		return voter
@@ -58,9 +59,9 @@ type group struct {
 	dropping, dropped bool
 
 	// committed are the latest members that a leader had committed.
-	committed node.ConfigurationEntry
+	committed raft.ConfigurationEntry
 	// history has all committed configurations up to the index followed.
-	history  []node.ConfigurationEntry
+	history  []raft.ConfigurationEntry
 	followed node.Index
 	// acknowledged are the successful writes, and last is their highest index.
 	acknowledged []entry

@@ -6,7 +6,9 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/ledgerkv/ledgerkv/internal/node/replica"
 	"github.com/ledgerkv/ledgerkv/node"
+	"github.com/ledgerkv/ledgerkv/raft"
 )
 
 // This file checks reads without a quorum. What a replica must have follows from the group's committed members and
@@ -33,10 +35,10 @@ var ended = func() context.Context {
 }()
 
 // refusal returns why a local read gets no answer now, or nil.
-func refusal(r *node.Group) error { return cmp.Or(r.Serving(), r.WaitReplayed(ended)) }
+func refusal(r *replica.Group) error { return cmp.Or(r.Serving(), r.WaitReplayed(ended)) }
 
 // followConfigurations records the configurations that a replica is the first to commit.
-func (g *group) followConfigurations(r *node.Group) {
+func (g *group) followConfigurations(r *replica.Group) {
 	if r.Committed() <= g.followed {
 		return
 	}
@@ -49,9 +51,9 @@ func (g *group) followConfigurations(r *node.Group) {
 }
 
 // latest returns the last committed configuration.
-func (g *group) latest() node.ConfigurationEntry {
+func (g *group) latest() raft.ConfigurationEntry {
 	if len(g.history) == 0 {
-		return node.ConfigurationEntry{}
+		return raft.ConfigurationEntry{}
 	}
 	return g.history[len(g.history)-1]
 }
@@ -59,8 +61,8 @@ func (g *group) latest() node.ConfigurationEntry {
 // admission returns the index at which a replica's membership began. A membership that had ended before the files were
 // created does not count. For a replica that is no member yet, the index is the earliest that is still possible.
 func (g *group) admission(x *reader) node.Index {
-	lists := func(c node.ConfigurationEntry) bool { return roleIn(c.Configuration, x.id) != outside }
-	i := slices.IndexFunc(g.history, func(c node.ConfigurationEntry) bool { return c.ID.Index >= x.since && lists(c) })
+	lists := func(c raft.ConfigurationEntry) bool { return roleIn(c.Configuration, x.id) != outside }
+	i := slices.IndexFunc(g.history, func(c raft.ConfigurationEntry) bool { return c.ID.Index >= x.since && lists(c) })
 	if i < 0 {
 		return g.followed
 	}
@@ -93,7 +95,7 @@ func (h *host) checkReads() {
 	}
 }
 
-func (h *host) checkRead(g *group, r *node.Group) {
+func (h *host) checkRead(g *group, r *replica.Group) {
 	x := h.readers[g]
 	if x == nil || x.id != h.node.ID() {
 		x = &reader{id: h.node.ID()}
@@ -118,7 +120,7 @@ func (h *host) checkRead(g *group, r *node.Group) {
 		violate("early read: %v answers at entry %d of group %q; it was admitted at %d, lost a disk at %d, and has shown %d",
 			h, r.Applied(), g.Name, g.admission(x), h.lost[g], x.shown)
 	}
-	wasMember := func(c node.ConfigurationEntry) bool {
+	wasMember := func(c raft.ConfigurationEntry) bool {
 		return c.ID.Index < g.admission(x) && roleIn(c.Configuration, x.id) != outside
 	}
 	if x.shown == 0 && slices.ContainsFunc(g.history, wasMember) {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/base/disk"
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
+	"github.com/ledgerkv/ledgerkv/internal/node/admission"
 	"github.com/ledgerkv/ledgerkv/node"
 )
 
@@ -182,7 +183,7 @@ func (h *host) resetToCopy() {
 // noteRareRollback counts the rare situations that a reset to the host's copy is about to cause.
 func (h *host) noteRareRollback(lacksCatalogAndGroup bool) {
 	reached := h.world.reached
-	then, err := node.ReadIdentity(h.copied.disk, "data")
+	then, err := admission.ReadIdentity(h.copied.disk, "data")
 	if err != nil {
 		violate("the copy of %v has no identity: %w", h, err)
 	}

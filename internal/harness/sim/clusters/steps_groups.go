@@ -6,7 +6,10 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/ledgerkv/ledgerkv/internal/node/instance"
+	"github.com/ledgerkv/ledgerkv/internal/node/request"
 	"github.com/ledgerkv/ledgerkv/node"
+	"github.com/ledgerkv/ledgerkv/raft"
 )
 
 // declare adds a group to the settings. Each node opens it a little later.
@@ -40,7 +43,9 @@ func (w *world) createWithOneOf(replicas []int) bool {
 	}
 	c.addGroup(0, spec.Name, spec.Machine).replicas = spec.Replicas
 	w.tracef("the operator creates %+v", spec)
-	_, refusal := w.writeCatalog(func(n *node.Node) (*node.Pending, error) { return n.Internal().CreateGroup(spec) })
+	_, refusal := w.writeCatalog(func(n *instance.Node) (*request.Pending, error) {
+		return n.Harness().CreateGroup(spec)
+	})
 	if refusal != nil && !errors.Is(refusal, node.ErrGroupExists) { // An earlier attempt may have succeeded.
 		violate("the catalog refuses group %q: %w", spec.Name, refusal)
 	}
@@ -61,8 +66,10 @@ func (w *world) drop() bool {
 	recorded := !g.declared
 	w.await("a drop does not complete", func() error {
 		// An empty change brings the node's catalog up to date.
-		n, _ := w.writeCatalog(func(n *node.Node) (*node.Pending, error) { return n.Internal().ChangeMembers(nil) })
-		_, err := n.Internal().DropGroup(g.Name)
+		n, _ := w.writeCatalog(func(n *instance.Node) (*request.Pending, error) {
+			return n.Harness().ChangeMembers(nil)
+		})
+		_, err := n.Harness().DropGroup(g.Name)
 		recorded = recorded || err == nil
 		return need(recorded && errors.Is(err, node.ErrNoGroup), "%q has not stopped", g.Name)
 	})
@@ -82,17 +89,17 @@ func (w *world) changeGroup() bool {
 	if h == nil {
 		return false
 	}
-	change := node.MemberChange{ID: h.id}
+	change := raft.MemberChange{ID: h.id}
 	switch {
 	case g.roleOf(h) != voter:
-		change = node.MemberChange{Kind: node.AddLearner, ID: h.id, Address: h.address(), Promote: true}
+		change = raft.MemberChange{Kind: raft.AddLearner, ID: h.id, Address: h.address(), Promote: true}
 		delete(g.exceptions, h)
 		delete(g.barred, h)
 	case w.oneIn(2):
-		change.Kind = node.DemoteMember
+		change.Kind = raft.DemoteMember
 		g.exceptions[h] = learner
 	default:
-		change.Kind = node.RemoveMember
+		change.Kind = raft.RemoveMember
 		g.exceptions[h] = outside
 	}
 	w.changeOneGroup(g, change, g.roleOf(h))
@@ -113,8 +120,8 @@ func (w *world) move() bool {
 		return false
 	}
 	g.replicas = len(voters)
-	w.changeOneGroup(g, node.MemberChange{
-		Kind: node.AddLearner, ID: to.id, Address: to.address(), Promote: true, Replaces: pick(w.random, voters),
+	w.changeOneGroup(g, raft.MemberChange{
+		Kind: raft.AddLearner, ID: to.id, Address: to.address(), Promote: true, Replaces: pick(w.random, voters),
 	}, voter)
 	return true
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
 	"github.com/ledgerkv/ledgerkv/node"
+	"github.com/ledgerkv/ledgerkv/raft"
 )
 
 const maxMembers = 5
@@ -63,7 +64,7 @@ func (w *world) addLearner() bool {
 	w.settleIfFragile()
 	h := w.addHost(learner)
 	h.settings.Join = true
-	w.changeCluster(node.MemberChange{Kind: node.AddLearner, ID: h.id, Address: h.address()})
+	w.changeCluster(raft.MemberChange{Kind: raft.AddLearner, ID: h.id, Address: h.address()})
 	if w.oneIn(2) {
 		h.setSeeds()
 		h.stop(false)
@@ -86,7 +87,7 @@ func (w *world) promote() bool {
 		g.barred[h] = g.roleOf(h) != voter
 		g.mayExceed = true
 	}
-	w.changeCluster(node.MemberChange{Kind: node.PromoteMember, ID: h.id})
+	w.changeCluster(raft.MemberChange{Kind: raft.PromoteMember, ID: h.id})
 	return true
 }
 
@@ -113,7 +114,7 @@ func (c *cluster) otherVoters(g *group, h *host) int {
 func (w *world) demote() bool {
 	h := w.takeVote(learner)
 	if h != nil {
-		w.changeCluster(node.MemberChange{Kind: node.DemoteMember, ID: h.id})
+		w.changeCluster(raft.MemberChange{Kind: raft.DemoteMember, ID: h.id})
 	}
 	return h != nil
 }
@@ -124,7 +125,7 @@ func (w *world) remove() bool {
 	if h == nil {
 		return false
 	}
-	w.changeCluster(node.MemberChange{Kind: node.RemoveMember, ID: h.id})
+	w.changeCluster(raft.MemberChange{Kind: raft.RemoveMember, ID: h.id})
 	if w.oneIn(2) {
 		w.settle()
 		h.switchOff()
@@ -149,8 +150,8 @@ func (w *world) replace() bool {
 		return true
 	}
 	h.settings.Join = true
-	w.changeCluster(node.MemberChange{
-		Kind: node.AddLearner, ID: h.id, Address: h.address(), Promote: true, Replaces: old.id,
+	w.changeCluster(raft.MemberChange{
+		Kind: raft.AddLearner, ID: h.id, Address: h.address(), Promote: true, Replaces: old.id,
 	})
 	return true
 }

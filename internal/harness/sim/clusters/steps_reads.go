@@ -1,6 +1,8 @@
 package clusters
 
-import "github.com/ledgerkv/ledgerkv/node"
+import (
+	"github.com/ledgerkv/ledgerkv/raft"
+)
 
 // moveAndReturn creates a group, moves one of its replicas away, and moves it back after more writes. The group's log
 // then lists the node twice, and only the second time counts.
@@ -17,8 +19,8 @@ func (w *world) moveAndReturn() bool {
 	from := pick(w.random, filter(c.with(voter), votes))
 	to := pick(w.random, filter(c.with(voter), func(h *host) bool { return !votes(h) }))
 	for range 2 + w.random.IntN(2) {
-		w.changeOneGroup(g, node.MemberChange{
-			Kind: node.AddLearner, ID: to.id, Address: to.address(), Promote: true, Replaces: from.id,
+		w.changeOneGroup(g, raft.MemberChange{
+			Kind: raft.AddLearner, ID: to.id, Address: to.address(), Promote: true, Replaces: from.id,
 		}, voter)
 		w.sleep(w.upTo(3 * electionTimeout))
 		from, to = to, from

@@ -7,7 +7,9 @@ import (
 	"strconv"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
+	"github.com/ledgerkv/ledgerkv/internal/node/replica"
 	"github.com/ledgerkv/ledgerkv/node"
+	"github.com/ledgerkv/ledgerkv/raft"
 )
 
 // groupBackup has a machine's snapshot, or all records of a log.
@@ -30,7 +32,7 @@ func (w *world) loseAllDisks() bool {
 			b.Placement = &node.Placement{Replicas: g.replicas, Settings: strconv.Itoa(number)}
 		}
 		backup = append(backup, b)
-		g.committed = node.ConfigurationEntry{}
+		g.committed = raft.ConfigurationEntry{}
 		g.history = nil
 		g.followed = 0
 	}
@@ -66,10 +68,12 @@ func (w *world) loseAllDisks() bool {
 // restoreLackedSpace reports whether a full disk has stopped the node before it joined its restored cluster.
 func (h *host) restoreLackedSpace() bool {
 	return h.settings.Restore != nil && h.full && h.node.Joining() != nil &&
-		slices.ContainsFunc(h.node.Groups(), func(r *node.Group) bool { return errors.Is(r.Role().Err, fs.ErrNoSpace) })
+		slices.ContainsFunc(h.node.Groups(), func(r *replica.Group) bool {
+			return errors.Is(r.Role().Err, fs.ErrNoSpace)
+		})
 }
 
-func backUp(r *node.Group, g *group) groupBackup {
+func backUp(r *replica.Group, g *group) groupBackup {
 	b := groupBackup{ReplicaData: node.ReplicaData{Group: g.HeldGroup, Base: r.Ledger().Base()}}
 	var err error
 	if m, ok := r.Machine().(*machine); ok {

@@ -1,6 +1,9 @@
 package clusters
 
-import "github.com/ledgerkv/ledgerkv/node"
+import (
+	"github.com/ledgerkv/ledgerkv/node"
+	"github.com/ledgerkv/ledgerkv/raft"
+)
 
 // foundTwin founds a second cluster with the same name and the same first group. Its first node has the name
 // of a node of the main cluster, and its second has not.
@@ -20,10 +23,10 @@ func (w *world) inviteForeign() bool {
 	}
 	w.settle()
 	g := w.main.groups[0]
-	add := []node.MemberChange{{Kind: node.AddLearner, ID: foreign.id, Address: foreign.address()}}
+	add := []raft.MemberChange{{Kind: raft.AddLearner, ID: foreign.id, Address: foreign.address()}}
 	for range 2 * electionTimeout / tick {
 		if h := w.main.leader(g); h != nil {
-			_, _ = h.replica(g).Internal().SubmitChangeAnywhere(add, nil) // The checks notice a success.
+			_, _ = h.replica(g).SubmitChangeAnywhere(add, nil) // The checks notice a success.
 		}
 		w.advance()
 	}

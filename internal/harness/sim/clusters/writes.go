@@ -5,6 +5,9 @@ import (
 	"encoding/binary"
 	"slices"
 
+	"github.com/ledgerkv/ledgerkv/internal/node/instance"
+	"github.com/ledgerkv/ledgerkv/internal/node/replica"
+	"github.com/ledgerkv/ledgerkv/internal/node/request"
 	"github.com/ledgerkv/ledgerkv/node"
 )
 
@@ -20,31 +23,31 @@ type entry struct {
 // write is a write whose outcome is unknown.
 type write struct {
 	host    *host
-	node    *node.Node
-	replica *node.Group
-	pending *node.Pending
+	node    *instance.Node
+	replica *replica.Group
+	pending *request.Pending
 	value   uint64
 	// follows is the group's highest acknowledged index when the write began. late: the group was dropped by then.
 	follows node.Index
 	late    bool
 	// request is nil unless the write is a client's.
-	request *request
+	request *clientRequest
 }
 
 // maybeWrite sometimes writes to a replica that takes itself for the leader.
-func (h *host) maybeWrite(r *node.Group) {
+func (h *host) maybeWrite(r *replica.Group) {
 	w, g := h.world, h.cluster.group(r.ID())
 	eager := g.takesLargeWrites() || g.last == 0 || g.dropping || h.rolledBack
 	if w.writesPaused || !r.Role().Ready || (!eager && !w.oneIn(8)) {
 		return
 	}
-	_ = h.write(r, node.AppendOptions{Async: true}, nil) // The next one may succeed.
+	_ = h.write(r, replica.AppendOptions{Async: true}, nil) // The next one may succeed.
 }
 
 func (g *group) takesLargeWrites() bool { return g.Machine && len(g.acknowledged) < 8 }
 
 // write begins a write. The request may be nil.
-func (h *host) write(r *node.Group, o node.AppendOptions, x *request) error {
+func (h *host) write(r *replica.Group, o replica.AppendOptions, x *clientRequest) error {
 	w, g := h.world, h.cluster.group(r.ID())
 	w.lastWrite++
 	body := binary.LittleEndian.AppendUint64(nil, w.lastWrite)
@@ -100,7 +103,7 @@ func (h *host) checkWrites(g *group) {
 	}
 }
 
-func holds(r *node.Group, e entry) bool {
+func holds(r *replica.Group, e entry) bool {
 	if m, ok := r.Machine().(*machine); ok {
 		return slices.Contains(m.entries, e)
 	}

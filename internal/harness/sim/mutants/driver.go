@@ -173,7 +173,7 @@ var drivers = []driver{
 		args: func(int) []string { return []string{"-test.run", "^TestPointReadsOfMixedSizesStayValid$"} },
 	},
 	{
-		name: "scrub", dir: "node", module: ".", first: from(1), last: 1,
+		name: "scrub", dir: "internal/node/replica", module: ".", first: from(1), last: 1,
 		args: func(int) []string {
 			return []string{"-test.run", "^Test(ScrubberStartsWhen|DamageThatAReadHits|SavedAges)"}
 		},
@@ -183,32 +183,36 @@ var drivers = []driver{
 		args: func(int) []string { return []string{"-test.run", "^TestHistoryIsCompactedWhile"} },
 	},
 	{
-		name: "retention", dir: "node", module: ".", first: from(1), last: 1,
+		name: "retention", dir: "internal/node/replica", module: ".", first: from(1), last: 1,
 		args: func(int) []string {
 			return []string{"-test.run", "^TestA(CommittedTrimWaitsForWhoGetsASnapshot|TrimNeedNotWaitForTheNextSnapshot)$"}
 		},
 	},
 	{
-		name: "calls", dir: "node", module: ".", first: from(1), last: 1,
+		name: "calls", dir: "internal/node/replica", module: ".", first: from(1), last: 1,
 		args: func(int) []string {
 			return []string{"-test.run", "^(TestAWriteReturnsWhereItWasMadeOnceItIsAppliedThere|TestWhatBecameOfAHandedOnWrite|TestALeadersDoubtIsToldAsSuch)$"}
 		},
 	},
 	{
-		name: "seeds", dir: "node", module: ".", first: from(1), last: 1,
+		name: "seeds", dir: "internal/node/instance", module: ".", first: from(1), last: 1,
 		args: func(int) []string { return []string{"-test.run", "^TestMembersCallNewNodesWithoutALeader$"} },
 	},
 	{
-		name: "acks", dir: "node", module: ".", first: from(1), last: 1,
+		name: "acks", dir: "internal/node/replica", module: ".", first: from(1), last: 1,
 		args: func(int) []string {
 			return []string{"-test.run", "^(TestADeposedLeaderAnswersByQuorum|TestABatchThatWasReplaced|TestTheOnlyVoterReadsWhatItHasAcknowledgedAlone)$"}
 		},
 	},
 	{
-		name: "replica", dir: "node", module: ".", first: from(1), last: 1,
+		name: "replica", dir: "internal/node/replica", module: ".", first: from(1), last: 1,
 		args: func(int) []string {
-			return []string{"-test.run", "^Test(BatchOutcome|OwnMachine|Replay|StuckMachine)"}
+			return []string{"-test.run", "^Test(BatchOutcome|OwnMachine|Replay)"}
 		},
+	},
+	{
+		name: "stuck", dir: "internal/node/instance", module: ".", first: from(1), last: 1,
+		args: func(int) []string { return []string{"-test.run", "^TestStuckMachine"} },
 	},
 	{
 		name: "etcd", dir: "interop/etcd/clients", module: "interop/etcd/clients", first: from(1),
@@ -254,7 +258,7 @@ var drivers = []driver{
 	everyOrder("btree", "statemachine/btree"),
 	everyOrder("pebble", "statemachine/pebble"),
 	everyOrder("rpc", "internal/api/rpc"),
-	everyOrder("node", "node"),
+	everyOrder("node", "internal/node/replica"),
 	everyOrder("kv", "kv"),
 	everyOrder("server", "kv/server"),
 	everyOrder("ledger", "ledger"),

@@ -5,6 +5,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/ledgerkv/ledgerkv/internal/node/bridge"
 )
 
 func TestAVoterSeesItsSuccessorBehindADeadNameServer(t *testing.T) {
@@ -17,7 +19,7 @@ func TestAVoterSeesItsSuccessorBehindADeadNameServer(t *testing.T) {
 			back := r.withDisksOf(old[:1])
 			back[0].archiveResolvedAt = time.Now().Add(6 * time.Second)
 			r.start(back)
-			if back[0].store.Host().Node().Fenced() == nil {
+			if bridge.Node(back[0].store.Host().Node()).Fenced() == nil {
 				r.failf(secondCluster, "an old voter has started without knowing of it: %s", back[0].describe())
 			}
 		})

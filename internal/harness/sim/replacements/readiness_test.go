@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/node/bridge"
 	"github.com/ledgerkv/ledgerkv/node"
 )
 
@@ -57,7 +58,7 @@ func TestAReadOnlyArchiveIsRestoredOnceItsClusterIsGone(t *testing.T) {
 		time.Sleep(backupLag)
 		back := r.withDisksOf(old[:1])
 		r.start(back)
-		if back[0].store.Host().Node().Fenced() == nil {
+		if bridge.Node(back[0].store.Host().Node()).Fenced() == nil {
 			r.failf(secondCluster, "an old voter does not know of its successor: %s", back[0].describe())
 		}
 	})

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/disk"
+	"github.com/ledgerkv/ledgerkv/internal/node/config"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/raft"
@@ -147,12 +148,12 @@ func (r *run) open(p *replica) error {
 func (r *run) options(p *replica) kv.Options {
 	opts := kv.Options{
 		Dir: dataDir, ClusterID: p.side.clusterID, MemoryLimit: -1, Logger: slog.New(slog.DiscardHandler),
-		NodeOptions: node.Options{
+		NodeOptions: node.Options(config.Options{
 			FS: p.disk, Clock: virtualClock{time.Now()}, Owners: 1, Seed: r.random.Uint64(),
 			TickInterval: 200 * time.Millisecond, HeartbeatInterval: 330 * time.Millisecond,
 			ElectionTimeout: time.Second, ScrubBytesPerSecond: -1,
-		},
-		GroupOptions: node.GroupOptions{SegmentSize: segmentSize},
+		}.Settings),
+		GroupOptions: node.GroupOptions(config.GroupOptions{SegmentSize: segmentSize}.GroupSettings),
 	}
 	if !r.peerless {
 		peers, err := r.network.newTransport(p)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/base/disk"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
+	"github.com/ledgerkv/ledgerkv/internal/node/bridge"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
 )
@@ -144,7 +145,7 @@ func (r *run) needsFounder(m *machine) bool {
 		})
 	}
 	return !slices.ContainsFunc(others, func(other *machine) bool {
-		s := other.host.Load().Node().Internal().Loader.State()
+		s := bridge.Node(other.host.Load().Node()).Loader.State()
 		listed := len(s.Nodes) > 0 && s.Unlisted() == "" && (r.voters == 0 || s.Automatic())
 		return listed && !slices.ContainsFunc(s.Groups, isOnlyThere)
 	})

@@ -10,6 +10,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
+	"github.com/ledgerkv/ledgerkv/internal/node/bridge"
+	"github.com/ledgerkv/ledgerkv/internal/node/replica"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/node"
 )
@@ -27,14 +29,14 @@ func (r *run) restoreUntilCatalog() *kv.Host {
 	for _, m := range r.nodes {
 		r.start(m)
 	}
-	hasCatalog := func(i int) bool { return r.cluster.Host(i).Node().Internal().CatalogReplica() != nil }
+	hasCatalog := func(i int) bool { return bridge.Node(r.cluster.Host(i).Node()).Harness().CatalogReplica() != nil }
 	for began := time.Now(); !hasCatalog(1) || !hasCatalog(2); time.Sleep(time.Millisecond) {
 		require.Less(r.t, time.Since(began), patience)
 	}
 	r.cluster.Isolate(0)
 	time.Sleep(10 * time.Second)
 	h := r.cluster.Host(1)
-	require.EqualValues(r.t, "n1", h.Node().Internal().Loader.State().Unlisted())
+	require.EqualValues(r.t, "n1", bridge.Node(h.Node()).Loader.State().Unlisted())
 	return h
 }
 
@@ -44,7 +46,7 @@ func TestANodeThatJoinsARestoreTakesNoName(t *testing.T) {
 		r.reconfigure = func(i int, opts *kv.HostOptions) { opts.Archive.RestoreIfEmpty = i < founders }
 		r.restoreUntilCatalog()
 		h := r.cluster.Host(founders)
-		require.NotEmpty(r.t, h.Node().Internal().Loader.State().Nodes, "the node has joined")
+		require.NotEmpty(r.t, bridge.Node(h.Node()).Loader.State().Nodes, "the node has joined")
 		ctx, cancel := context.WithTimeout(r.ctx, 10*time.Second)
 		defer cancel()
 		_, err := h.CreateGroup(ctx, kv.NewGroup{Name: "acme"})
@@ -67,12 +69,12 @@ func TestSettingsTakeNoNameFromARestore(t *testing.T) {
 		r.setOthersArchive(working)
 		r.cluster.Heal()
 		r.await(noService, "waiting for the record", func(context.Context) error {
-			if h.Node().Internal().Loader.State().Named("acme") == nil {
+			if bridge.Node(h.Node()).Loader.State().Named("acme") == nil {
 				return errors.New("the catalog lacks the store")
 			}
 			return nil
 		})
-		require.EqualValues(r.t, r.know(r.allGroups()[0]).id, h.Node().Internal().Loader.State().Named("acme").ID)
+		require.EqualValues(r.t, r.know(r.allGroups()[0]).id, bridge.Node(h.Node()).Loader.State().Named("acme").ID)
 		require.ErrorContains(r.t, h.Group("acme").Starting(), "remove it from the settings")
 	})
 }
@@ -86,12 +88,12 @@ func TestATakenNameIsReportedUntilItIsDropped(t *testing.T) {
 				r.createTenant(kv.NewGroup{Name: "everywhere"}, 3, 16)
 				r.setOthersArchive(failingReads) // Otherwise they would record the postponed groups.
 				h := r.restoreUntilCatalog()
-				own := h.Node().Internal().CatalogReplica()
+				own := bridge.Node(h.Node()).Harness().CatalogReplica()
 				listed, _ := catalog.Entry([]catalog.Command{{Listed: "n2"}}, own.MaxBody())
-				_, err := own.Append(r.ctx, node.AppendOptions{Forward: true}, listed)
+				_, err := own.Append(r.ctx, replica.AppendOptions{Forward: true}, listed)
 				require.NoError(r.t, err)
 				time.Sleep(time.Second)
-				_, err = h.Node().Internal().CreateGroup(node.NewGroup{Name: name, SegmentSize: segmentSize})
+				_, err = bridge.Node(h.Node()).Harness().CreateGroup(node.NewGroup{Name: name, SegmentSize: segmentSize})
 				require.NoError(r.t, err)
 				time.Sleep(time.Second)
 				r.setOthersArchive(working)

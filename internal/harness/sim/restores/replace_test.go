@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
+	"github.com/ledgerkv/ledgerkv/internal/node/bridge"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
 	"github.com/ledgerkv/ledgerkv/raft"
@@ -214,7 +215,7 @@ func (x *tenant) checkNothingIsLeft() {
 		present := raft.GroupID(x.present())
 		for _, m := range x.running() {
 			kept := []string{datadir.ReplicaName(present)}
-			for _, g := range m.host.Load().Node().Internal().Loader.State().Groups {
+			for _, g := range bridge.Node(m.host.Load().Node()).Loader.State().Groups {
 				switch {
 				case !g.CreatedAtRunTime():
 					kept = append(kept, datadir.ReplicaName(g.ID))

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
+	"github.com/ledgerkv/ledgerkv/internal/node/bridge"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
 )
@@ -271,7 +272,7 @@ func (r *run) isEmpty(g *group) (empty bool) {
 // hasExpired reports whether a group waits for data that a prune has removed, which only a drop ends.
 func (r *run) hasExpired(g *group) (expired bool) {
 	r.await(noService, "waiting for "+g.name, func(context.Context) error {
-		x := r.anyHost().Node().Internal().Loader.State().Named(g.name)
+		x := bridge.Node(r.anyHost().Node()).Loader.State().Named(g.name)
 		if x != nil && !x.Waits() {
 			return nil
 		}

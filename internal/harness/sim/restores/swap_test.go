@@ -9,6 +9,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/base/disk"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
+	"github.com/ledgerkv/ledgerkv/internal/node/bridge"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
@@ -51,7 +52,7 @@ func (s *swapping) hasSwapped(m *machine) bool {
 	if h == nil {
 		return false
 	}
-	return slices.ContainsFunc(h.Node().Internal().Loader.State().Groups, func(g catalog.Group) bool {
+	return slices.ContainsFunc(bridge.Node(h.Node()).Loader.State().Groups, func(g catalog.Group) bool {
 		return g.Name == tenantName && g.Active && uint64(g.ID) > s.first.from
 	})
 }

@@ -13,7 +13,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/internal/base/disk"
 	"github.com/ledgerkv/ledgerkv/internal/harness/hosttest"
 	"github.com/ledgerkv/ledgerkv/kv"
@@ -146,7 +145,7 @@ func TestRestoreArchiveNamesTheEndsOfATransactionWithSeveralRevisions(t *testing
 		a, ctx := newArchived(t), t.Context()
 		a.write()
 		a.backup()
-		put, next := kv.Put([]byte("imported"), nil), kvop.NextRevision()
+		put, next := kv.Put([]byte("imported"), nil), model.NextRevision()
 		_, err := a.host.Store("kv").Txn(ctx, model.Do(put, next, put, next, put))
 		require.NoError(t, err)
 		_, err = a.host.Store("kv").RaiseRevision(ctx, 0)

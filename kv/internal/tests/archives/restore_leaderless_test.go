@@ -9,6 +9,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
+	"github.com/ledgerkv/ledgerkv/internal/node/bridge"
+	"github.com/ledgerkv/ledgerkv/internal/node/instance"
 	"github.com/ledgerkv/ledgerkv/internal/serve/monitor"
 	"github.com/ledgerkv/ledgerkv/internal/serve/service"
 	"github.com/ledgerkv/ledgerkv/kv"
@@ -44,7 +46,7 @@ func TestARestoredNodeWithoutAMajorityIdentifiesItsOperator(t *testing.T) {
 		}
 		c.Restart(0)
 		time.Sleep(5 * time.Second)
-		users := service.Group{Name: "kv", Replica: c.Store(0).Group(), Store: c.Store(0)}
+		users := service.Group{Name: "kv", Replica: bridge.Group(c.Store(0).Group()), Store: c.Store(0)}
 		term, err := users.Replica.Ledger().TermAt(users.Replica.Applied())
 		require.NoError(t, err)
 		require.Less(t, term, c.Host(0).Node().Timeline())
@@ -52,7 +54,8 @@ func TestARestoredNodeWithoutAMajorityIdentifiesItsOperator(t *testing.T) {
 		m := monitor.New(monitor.Options{ID: "n1", Logger: silent})
 		defer m.Close()
 		s := service.New(service.Options{
-			Users: "kv", Node: c.Host(0).Node, Monitor: m, Logger: silent,
+			Users: "kv", Monitor: m, Logger: silent,
+			Node:   func() *instance.Node { return bridge.Node(c.Host(0).Node()) },
 			Lookup: func(string) service.Group { return users },
 		})
 		name, err := s.Identify(rpc.Credentials{}.WithToken("token"))

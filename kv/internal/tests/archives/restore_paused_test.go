@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/internal/harness/hosttest"
+	"github.com/ledgerkv/ledgerkv/internal/node/bridge"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/access"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
@@ -176,7 +177,7 @@ func TestAMixedClusterRefusesOnlyTheRestoresThatItsOlderNodeCannotFollow(t *test
 		}
 		_, err = h.RestoreGroup(ctx, kv.GroupRestore{Name: "copy", From: "acme", Time: then, Resume: true})
 		require.NoError(t, err)
-		require.False(t, h.Node().Internal().Loader.State().Replaced, "release 0.11 could not read the catalog")
+		require.False(t, bridge.Node(h.Node()).Loader.State().Replaced, "release 0.11 could not read the catalog")
 	})
 }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/api/limits/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/base/disk"
 	"github.com/ledgerkv/ledgerkv/internal/harness/hosttest"
+	"github.com/ledgerkv/ledgerkv/internal/node/bridge"
 	"github.com/ledgerkv/ledgerkv/internal/store/export"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/access"
@@ -222,10 +223,10 @@ func TestTheUsersOfASurvivorNeedNoFileOfAFormerTimeline(t *testing.T) {
 		a.host, _ = a.restore(kv.RestoreArchiveOptions{})
 		latest := a.changeAccess(access.RemoveToken(archivedLeaked.Hash))
 		a.write()
-		source := &export.Source{Node: a.host.Node(), Cluster: "ledgerkv"}
+		source := &export.Source{Node: bridge.Node(a.host.Node()), Cluster: "ledgerkv"}
 		defer source.Close()
 		for _, g := range a.host.Groups() {
-			source.Groups = append(source.Groups, export.Group{ID: g.ID, Name: g.Name, Replica: g.Group})
+			source.Groups = append(source.Groups, export.Group{ID: g.ID, Name: g.Name, Replica: bridge.Group(g.Group)})
 		}
 		opts := archive.BackupOptions{TakeOver: true, AllowUnconfirmed: true}
 		_, err = a.archive.Backup(t.Context(), withoutQuorum{source}, opts)

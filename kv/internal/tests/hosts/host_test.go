@@ -19,6 +19,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
 	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/node"
+	"github.com/ledgerkv/ledgerkv/node/model"
 	"github.com/ledgerkv/ledgerkv/node/transport"
 )
 
@@ -135,7 +136,7 @@ func TestAnInterruptedStartReleasesTheDirectory(t *testing.T) {
 		d := disk.New(1)
 		ctx, cancel := context.WithCancel(t.Context())
 		opts := hosttest.InMemory(d)
-		opts.Node.Hooks.Opening = func(_ node.GroupID, name string, _ node.Opening) {
+		opts.Node.Hooks.Opening = func(_ node.GroupID, name string, _ model.Opening) {
 			if name == "events" {
 				cancel()
 			}

@@ -12,6 +12,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/harness/hosttest"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/node"
+	"github.com/ledgerkv/ledgerkv/node/model"
 	"github.com/ledgerkv/ledgerkv/secure"
 )
 
@@ -28,8 +29,8 @@ func TestANodeWithEverythingByOptions(t *testing.T) {
 				Dir: t.TempDir(), Engine: engine, Logger: hosttest.Quiet,
 				NodeOptions: node.Options{ElectionTimeout: 100 * time.Millisecond,
 					HeartbeatInterval: 20 * time.Millisecond, Hooks: node.Hooks{
-						Image: func(group node.GroupID, event node.SnapshotEvent, _ node.Index) {
-							if event == node.SnapshotMade {
+						Image: func(group node.GroupID, event model.SnapshotEvent, _ node.Index) {
+							if event == model.SnapshotMade {
 								select {
 								case snapshots <- group:
 								default:
@@ -87,7 +88,7 @@ func TestOptionsAreGivenInOnePlace(t *testing.T) {
 	require.NoError(t, err)
 	err = kv.Options{
 		Dir:          "somewhere",
-		NodeOptions:  node.Options{ID: "n2", TLS: client, Manual: true, ElectionTimeout: time.Second, HeartbeatInterval: time.Second},
+		NodeOptions:  node.Options{ID: "n2", TLS: client, ElectionTimeout: time.Second, HeartbeatInterval: time.Second},
 		GroupOptions: node.GroupOptions{Name: "mine", Lease: time.Second, SegmentSize: 5},
 		Groups: []kv.GroupOptions{
 			kv.StoreGroup(1, "offsets"), kv.StoreGroup(0, "without an id"),
@@ -95,7 +96,7 @@ func TestOptionsAreGivenInOnePlace(t *testing.T) {
 		},
 	}.Validate()
 	for _, fault := range []string{
-		"Options.NodeOptions.ID is set, expected its zero value: set Options.Node", "Options.NodeOptions.Manual",
+		"Options.NodeOptions.ID is set, expected its zero value: set Options.Node",
 		"expected at most a third of ElectionTimeout", "Options.TLS: secure: a node needs",
 		`Options.GroupOptions.Name is set, expected its zero value: it is always "kv"`,
 		"Options.GroupOptions.Lease is set", `group "kv": node: GroupOptions.SegmentSize is 5`,

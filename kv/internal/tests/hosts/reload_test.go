@@ -10,6 +10,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/base/disk"
 	"github.com/ledgerkv/ledgerkv/internal/harness/hosttest"
 	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
+	"github.com/ledgerkv/ledgerkv/internal/node/bridge"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
@@ -81,13 +82,13 @@ func TestReloadChangesHistoryAndSnapshots(t *testing.T) {
 			require.NoError(t, err)
 		}
 		time.Sleep(time.Minute)
-		require.Zero(t, kvmachine.Of(h.Group("kv")).Compacted())
+		require.Zero(t, kvmachine.Of(bridge.Group(h.Group("kv"))).Compacted())
 		require.Zero(t, h.Group("kv").SnapshotBytes())
 		require.Empty(t, reload(t, h, func(o *kv.HostOptions) {
 			o.Groups[0].KeepHistory, o.Groups[0].ImageEveryEntries = 30*time.Second, 3
 		}))
 		time.Sleep(time.Second)
-		require.Positive(t, kvmachine.Of(h.Group("kv")).Compacted(), "the ages from before the reload count")
+		require.Positive(t, kvmachine.Of(bridge.Group(h.Group("kv"))).Compacted(), "the ages from before the reload count")
 		require.Positive(t, h.Group("kv").SnapshotBytes())
 	})
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
 	"github.com/ledgerkv/ledgerkv/node"
+	"github.com/ledgerkv/ledgerkv/node/model"
 	"github.com/ledgerkv/ledgerkv/node/transport"
 	"github.com/ledgerkv/ledgerkv/statemachine/pebble"
 )
@@ -129,7 +130,7 @@ func rebuildEngine(t *testing.T, files string, running bool, scrub int64) {
 	opts := kv.HostOptions{Engine: kv.Pebble, Groups: []kv.GroupOptions{kv.StoreGroup(1, "a"), kv.StoreGroup(2, "b")},
 		Node: node.Options{Dir: t.TempDir(), Logger: slog.New(slog.DiscardHandler), ScrubInterval: time.Second,
 			ScrubBytesPerSecond: scrub,
-			Hooks:               node.Hooks{Repaired: func(node.GroupID, string, node.RepairKind) { repairs.Add(1) }}}}
+			Hooks:               node.Hooks{Repaired: func(node.GroupID, string, model.RepairKind) { repairs.Add(1) }}}}
 	opts.Node.Clock, opts.Groups[0].ImageEveryEntries = hosttest.NewBubbleClock(), 5
 	value := make([]byte, 30_000)
 	_, _ = rand.NewChaCha8([32]byte{}).Read(value)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/node/bridge"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -60,7 +61,7 @@ func TestReplicasWithNewNamesRestoreThroughOneSeedName(t *testing.T) {
 	old := openBehindOneName(t, storage)
 	n := old[0].Host().Node()
 	for _, member := range n.Cluster().Nodes {
-		require.Equal(t, "127.0.0.1:7411", n.ClientOf(member.ID))
+		require.Equal(t, "127.0.0.1:7411", bridge.Node(n).ClientOf(member.ID))
 	}
 	require.Eventually(t, func() bool {
 		_, err := archive.New(storage, archive.Options{}).Open(t.Context())

@@ -10,6 +10,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/base/disk"
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
 	"github.com/ledgerkv/ledgerkv/internal/harness/hosttest"
+	"github.com/ledgerkv/ledgerkv/internal/node/controller"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
 	"github.com/ledgerkv/ledgerkv/ledger"
@@ -58,7 +59,7 @@ func TestExistingDataNeedsNoDirectorySync(t *testing.T) {
 	hosttest.Put(t, s, "k")
 	require.NoError(t, s.Close())
 	opts.NodeOptions.FS = noDirSync{fs.OS}
-	_, err := node.Recover(t.Context(), node.RecoverOptions{Dir: opts.Dir, FS: opts.NodeOptions.FS})
+	_, err := controller.Recover(t.Context(), controller.RecoverOptions{Dir: opts.Dir, FS: opts.NodeOptions.FS})
 	require.NoError(t, err)
 	s = hosttest.OpenWith(t, opts)
 	hosttest.Put(t, s, "k")

@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/node/bridge"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
@@ -67,12 +68,12 @@ func TestTheHistoryLimitsOfAFormerMemberAreRemoved(t *testing.T) {
 		c.SetLeader(0)
 		time.Sleep(2 * time.Second)
 		s := c.Store(0)
-		require.Len(t, kvmachine.RecordedSettings(kvmachine.Of(s.Group())), 2)
+		require.Len(t, kvmachine.RecordedSettings(kvmachine.Of(bridge.Group(s.Group()))), 2)
 		_, err := s.ChangeMembers(t.Context(), []kv.MemberChange{{Kind: kv.RemoveMember, ID: c.ID(2)}}, nil)
 		require.NoError(t, err)
 		requireWindow(t, c, 0, time.Second)
 		time.Sleep(time.Second)
-		require.Len(t, kvmachine.RecordedSettings(kvmachine.Of(s.Group())), 1)
+		require.Len(t, kvmachine.RecordedSettings(kvmachine.Of(bridge.Group(s.Group()))), 1)
 	})
 }
 

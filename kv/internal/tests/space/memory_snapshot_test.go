@@ -12,6 +12,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
 	"github.com/ledgerkv/ledgerkv/internal/harness/hosttest"
+	"github.com/ledgerkv/ledgerkv/internal/node/bridge"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
@@ -101,14 +102,14 @@ func newCrowdedFollower(t *testing.T, withStream bool) crowdedFollower {
 	if withStream { // The follower fetches the log from this message on, before it loads the snapshot.
 		_, err = leader.Stream("events").Append(ctx, nil)
 		require.NoError(t, err)
-		export, err := leader.Group().Internal().Export(ctx)
+		export, err := bridge.Group(leader.Group()).Export(ctx)
 		require.NoError(t, err)
 		reader, err := export.NewSnapshot(ctx)
 		require.NoError(t, err)
 		require.NoError(t, reader.Close())
 		export.Close()
 	}
-	old.Store(kvmachine.Of(follower.Group()))
+	old.Store(kvmachine.Of(bridge.Group(follower.Group())))
 	c.Heal()
 	require.Eventually(t, func() bool { return old.Load() == nil }, time.Minute, 10*time.Millisecond,
 		"the old keys are freed before the snapshot is loaded")
@@ -148,7 +149,7 @@ func TestCallsWaitWhileASnapshotTakesTheMemoryOfTheOldState(t *testing.T) {
 		require.ErrorIs(t, err, context.DeadlineExceeded)
 		require.Empty(t, reads)
 		require.Empty(t, watch)
-		require.Empty(t, kvmachine.Of(db.Group()).Leases(), "the old leases are freed too")
+		require.Empty(t, kvmachine.Of(bridge.Group(db.Group())).Leases(), "the old leases are freed too")
 		ttl := make(chan time.Duration, 1)
 		go func() { ttl <- hosttest.LeaseTTL(db.Group(), crowdedLease) }()
 		synctest.Wait()

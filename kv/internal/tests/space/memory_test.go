@@ -18,6 +18,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/api/session/once"
 	"github.com/ledgerkv/ledgerkv/internal/base/memlimit"
+	"github.com/ledgerkv/ledgerkv/internal/node/bridge"
 	"github.com/ledgerkv/ledgerkv/internal/store/history"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv"
@@ -222,7 +223,7 @@ func TestAMemberThatFailsBeforeItsHistoryIsCompactedDoesNotStopWrites(t *testing
 		db := c.Store(0)
 		_, err := db.Put(ctx, memoryKey(0), memoryValue)
 		require.NoError(t, err)
-		self, _ := c.Store(2).Group().Self()
+		self, _ := bridge.Group(c.Store(2).Group()).Self()
 		c.Crash(2)
 		const noPutsThenNoGrowth = 3 | 2<<8 // its last record
 		record := kvmachine.AppendSettings(nil, history.MemoryRecord+string(self.ID),
@@ -398,7 +399,7 @@ func TestOpenSaysHowMuchMemoryAStoreNeeds(t *testing.T) {
 	require.NotNil(t, run(smallMemory, func(db *kv.Store) {
 		_, err := db.Get(t.Context(), memoryKey(keys-1))
 		require.NoError(t, err, "a store that is too large can still be read")
-		export, err := db.Group().Internal().Export(t.Context())
+		export, err := bridge.Group(db.Group()).Export(t.Context())
 		require.NoError(t, err)
 		defer export.Close()
 		reader, err := export.NewSnapshot(t.Context())

@@ -13,10 +13,12 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/internal/harness/hosttest"
+	"github.com/ledgerkv/ledgerkv/internal/node/bridge"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
 	"github.com/ledgerkv/ledgerkv/node"
+	"github.com/ledgerkv/ledgerkv/node/model"
 )
 
 const (
@@ -45,8 +47,8 @@ func newShrinkCluster(t *testing.T, nodes int, engine kv.EngineKind, configure f
 	c.valueBytes = shrinkValue
 	hostOptions := func(i int, opts *kv.HostOptions) {
 		c.disks[i], c.dirs[i] = opts.Node.FS.(hosttest.FaultyDisk), opts.Node.Dir
-		opts.Node.Hooks.Image = func(_ node.GroupID, event node.SnapshotEvent, _ node.Index) {
-			if event == node.SnapshotMade {
+		opts.Node.Hooks.Image = func(_ node.GroupID, event model.SnapshotEvent, _ node.Index) {
+			if event == model.SnapshotMade {
 				c.snapshots.Add(1)
 			}
 		}
@@ -243,7 +245,7 @@ func TestAnEmptiedStoreKeepsItsMessages(t *testing.T) {
 
 func TestABackupDelaysTheReturnOfSpace(t *testing.T) {
 	onFilledNode(t, nil, func(t *testing.T, c *shrinkCluster) {
-		export, err := c.Host(0).Group("kv").Internal().Export(c.ctx)
+		export, err := bridge.Group(c.Host(0).Group("kv")).Export(c.ctx)
 		require.NoError(t, err)
 		reader, err := export.OldestSnapshot(0)
 		require.NoError(t, err)
@@ -281,7 +283,7 @@ func TestSpaceIsReturnedAfterACrashAndAFullDisk(t *testing.T) {
 
 func TestADelayedTrimHappensAfterARestart(t *testing.T) {
 	onFilledNode(t, nil, func(t *testing.T, c *shrinkCluster) {
-		export, err := c.Host(0).Group("kv").Internal().Export(c.ctx)
+		export, err := bridge.Group(c.Host(0).Group("kv")).Export(c.ctx)
 		require.NoError(t, err)
 		defer export.Close()
 		c.deleteKeys(shrinkKeys)

@@ -12,12 +12,13 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/internal/harness/hosttest"
+	"github.com/ledgerkv/ledgerkv/internal/node/bridge"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/access"
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
 	"github.com/ledgerkv/ledgerkv/kv/model"
-	"github.com/ledgerkv/ledgerkv/node"
+	"github.com/ledgerkv/ledgerkv/raft"
 )
 
 type accessChanger interface {
@@ -38,7 +39,7 @@ func clientOf(c *kvtest.Cluster, user string) *client.Client {
 }
 
 func authEnabledOn(c *kvtest.Cluster, i int) bool {
-	return kvmachine.AccessOf(c.Store(i).Group()).AuthEnabled()
+	return kvmachine.AccessOf(bridge.Group(c.Store(i).Group())).AuthEnabled()
 }
 
 func TestTheLastUserIsRemovedOnlyWithDisableAuth(t *testing.T) {
@@ -195,7 +196,7 @@ func TestEveryNodeOfAHealthyClusterAddsTheFirstUserPromptly(t *testing.T) {
 		"quiet":    {nodes: 3, within: time.Second},
 		"spares":   {nodes: 5, opts: kvtest.Options{Voters: 3}, within: time.Second},
 		"a learner": {nodes: 3, within: time.Second, prepare: func(t *testing.T, c *kvtest.Cluster) {
-			demote := []node.MemberChange{{Kind: node.DemoteMember, ID: c.ID(2)}}
+			demote := []raft.MemberChange{{Kind: raft.DemoteMember, ID: c.ID(2)}}
 			require.NoError(t, c.Host(0).ChangeMembers(t.Context(), demote))
 		}},
 		"a placed group": {nodes: 3, within: time.Second, prepare: func(t *testing.T, c *kvtest.Cluster) {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/node/bridge"
 	"github.com/ledgerkv/ledgerkv/internal/store/history"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -103,14 +104,14 @@ func TestKeepHistoryTakesTheDefaultsPlace(t *testing.T) {
 func TestAStoreIsAttachedSeveralTimes(t *testing.T) {
 	t.Parallel()
 	_, g, clock := besideLogs(t)
-	_, err := history.MaintainerOf(g, -1, 0, nil)
+	_, err := history.MaintainerOf(bridge.Group(g), -1, 0, nil)
 	require.NoError(t, err)
 	s, err := kv.Attach(g)
 	require.NoError(t, err)
 	_, forgotten := overwrite(t, s, clock, 100)
 	require.Zero(t, forgotten)
 
-	_, err = history.MaintainerOf(g, 24*time.Hour, 0, nil)
+	_, err = history.MaintainerOf(bridge.Group(g), 24*time.Hour, 0, nil)
 	require.NoError(t, err)
 	written, forgotten := overwrite(t, s, clock, manyHours)
 	require.GreaterOrEqual(t, len(written), 24)

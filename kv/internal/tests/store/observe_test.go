@@ -20,11 +20,11 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/internal/harness/hosttest"
+	"github.com/ledgerkv/ledgerkv/internal/node/config"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/access"
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
 	"github.com/ledgerkv/ledgerkv/kv/model"
-	"github.com/ledgerkv/ledgerkv/node"
 )
 
 type jsonLine = map[string]any
@@ -298,7 +298,7 @@ func TestAuditLogRecordsAProgramsOwnAdministration(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "audit.log")
 	synctest.Test(t, func(t *testing.T) {
 		c := kvtest.NewWith(t, 3, kvtest.Options{Configure: func(i int, opts *kv.HostOptions) {
-			opts.Node.Format = node.HighestFormat + 1
+			opts.Node.Format = config.HighestFormat + 1
 			if i == 0 {
 				opts.Observe.AuditLog = path
 			}
@@ -306,7 +306,7 @@ func TestAuditLogRecordsAProgramsOwnAdministration(t *testing.T) {
 		c.SetLeader(0)
 		ctx, host, store := t.Context(), c.Host(0), c.Store(0)
 		for range 2 { // The second calls change nothing.
-			require.NoError(t, store.RaiseFormat(ctx, node.HighestFormat+1))
+			require.NoError(t, store.RaiseFormat(ctx, config.HighestFormat+1))
 			host.Undrain()
 		}
 		require.Error(t, store.Transfer(ctx, "stranger"))
@@ -329,7 +329,7 @@ func TestAuditLogRecordsAProgramsOwnAdministration(t *testing.T) {
 		}
 	}
 	require.Equal(t, [][]any{
-		{"raise format", "kv", fmt.Sprint("to ", node.HighestFormat+1), "ok"},
+		{"raise format", "kv", fmt.Sprint("to ", config.HighestFormat+1), "ok"},
 		{"transfer", "kv", "to n2", "ok"},
 		{"drain", nil, "drain", "ok"},
 		{"drain", nil, "undrain", "ok"},

@@ -10,11 +10,14 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/api/streams/consumerkeys"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
 	"github.com/ledgerkv/ledgerkv/internal/harness/hosttest"
+	"github.com/ledgerkv/ledgerkv/internal/node/bridge"
+	"github.com/ledgerkv/ledgerkv/internal/node/config"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/node"
+	nodemodel "github.com/ledgerkv/ledgerkv/node/model"
 )
 
 // newFormatCluster starts three nodes that support the formats which formats has at each start.
@@ -29,8 +32,8 @@ func newFormatCluster(t *testing.T, formats *[3]uint32) *kvtest.Cluster {
 func TestANewerFormatWaitsForAllMembers(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		const next = node.HighestFormat + 1
-		formats := [3]uint32{next, next, node.HighestFormat}
+		const next = config.HighestFormat + 1
+		formats := [3]uint32{next, next, config.HighestFormat}
 		c := newFormatCluster(t, &formats)
 		ctx, follower := hosttest.Context(t), c.Store(1)
 		_, err := follower.Grant(ctx, time.Minute)
@@ -39,7 +42,7 @@ func TestANewerFormatWaitsForAllMembers(t *testing.T) {
 
 		var refused *node.FormatRefusedError
 		require.ErrorAs(t, follower.RaiseFormat(ctx, next), &refused)
-		require.Equal(t, []node.Laggard{{ID: c.ID(2), Knows: node.HighestFormat}}, refused.Laggards)
+		require.Equal(t, []nodemodel.Laggard{{ID: c.ID(2), Knows: config.HighestFormat}}, refused.Laggards)
 
 		formats[2] = next
 		hosttest.Stop(t, c, 2)
@@ -60,7 +63,7 @@ func TestAFollowerWritesWhileItsLeaderRefusesTheBaseFormat(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			formats := [3]uint32{old, old, old}
 			c := newFormatCluster(t, &formats)
-			formats[1] = node.HighestFormat
+			formats[1] = config.HighestFormat
 			c.Restart(1)
 			time.Sleep(time.Second)
 			ctx, follower := hosttest.Context(t), c.Store(1)
@@ -104,9 +107,9 @@ func TestOldDataIsRaisedOnAFullDisk(t *testing.T) {
 			_, err = c.Store(0).Put(ctx, b("filler"), make([]byte, 1000))
 		}
 		require.ErrorIs(t, err, node.ErrDiskFull)
-		require.NotEmpty(t, c.Store(0).Group().Shortage())
+		require.NotEmpty(t, bridge.Group(c.Store(0).Group()).Shortage())
 
-		format = node.HighestFormat
+		format = config.HighestFormat
 		c.Restart(0)
 		item, err := c.Store(0).Get(ctx, b("k"))
 		require.NoError(t, err)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/node/bridge"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv"
 )
@@ -18,7 +19,7 @@ func TestAWatchKeepsNoSliceOfItsCaller(t *testing.T) {
 		prefix, from, to := b("jobs/"), b("jobs/"), b("jobs0")
 		byPrefix := s.Watch(ctx, kv.WatchOptions{Prefix: prefix})
 		byBounds := s.Watch(ctx, kv.WatchOptions{From: from, To: to})
-		cursor := kvmachine.NewWatcher(s.Group(), kv.WatchOptions{From: from, To: to}, func() {})
+		cursor := kvmachine.NewWatcher(bridge.Group(s.Group()), kv.WatchOptions{From: from, To: to}, func() {})
 		defer cursor.Close()
 		copy(prefix, "mail/")
 		copy(from, "mail/")
@@ -46,7 +47,7 @@ func TestPreviousValuesCountTowardsTheSizeOfABatch(t *testing.T) {
 			require.NoError(t, err)
 		}
 		opts := kv.WatchOptions{Revision: keys + 1, Previous: true}
-		live := kvmachine.NewWatcher(s.Group(), opts, func() {})
+		live := kvmachine.NewWatcher(bridge.Group(s.Group()), opts, func() {})
 		_, _, err := live.Next()
 		require.NoError(t, err)
 		for i := range keys {
@@ -54,7 +55,7 @@ func TestPreviousValuesCountTowardsTheSizeOfABatch(t *testing.T) {
 			require.NoError(t, err)
 		}
 		// The second watcher begins after the first has ended, so it reads the history.
-		for _, w := range []*kvmachine.Watcher{live, kvmachine.NewWatcher(s.Group(), opts, func() {})} {
+		for _, w := range []*kvmachine.Watcher{live, kvmachine.NewWatcher(bridge.Group(s.Group()), opts, func() {})} {
 			for next := opts.Revision; next <= 2*keys; {
 				batch, ok, err := w.Next()
 				require.NoError(t, err)

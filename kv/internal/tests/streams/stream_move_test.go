@@ -10,6 +10,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/base/disk"
 	"github.com/ledgerkv/ledgerkv/internal/harness/hosttest"
+	"github.com/ledgerkv/ledgerkv/internal/node/bridge"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv"
 )
@@ -67,7 +68,7 @@ func TestAMoveCatchesUpWithIndexEntries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := hosttest.OpenHost(t, hosttest.WithShortLog(disk.New(1))).Store("kv")
 		synctest.Wait()
-		kvmachine.TuneStreams(kvmachine.Of(store.Group()), kvmachine.StreamTuning{IndexRows: 1})
+		kvmachine.TuneStreams(kvmachine.Of(bridge.Group(store.Group())), kvmachine.StreamTuning{IndexRows: 1})
 		for range 600 {
 			_, err := store.Txn(t.Context(), kv.If().Then(kv.Append("s", nil)).Else(kv.Put(b("key"), hosttest.MessageBody(-1))))
 			require.NoError(t, err)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/api/limits/budget"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
+	"github.com/ledgerkv/ledgerkv/internal/node/bridge"
 	"github.com/ledgerkv/ledgerkv/internal/serve/service"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/internal/commitlog"
@@ -38,9 +39,9 @@ func (v *visit) logs() (any, error) {
 				l.Next = v.Link("logs", "from", i)
 				break
 			}
-			row := logRow{Name: g.Name, Open: g.Err == nil && knowsBounds(g.Replica)}
+			row := logRow{Name: g.Name, Open: g.Err == nil && knowsBounds(bridge.PublicGroup(g.Replica))}
 			if row.Open {
-				first, end := boundsOf(g.Replica)
+				first, end := boundsOf(bridge.PublicGroup(g.Replica))
 				row.Entries, row.Last, row.Leader = end-first, end-1, string(g.Replica.Role().Leader.Name())
 			}
 			l.Rows = append(l.Rows, row)
@@ -52,11 +53,11 @@ func (v *visit) logs() (any, error) {
 // knowsBounds reports whether a replica has committed the log up to its own membership. A new replica would show
 // the log as empty or short.
 func knowsBounds(g *node.Group) bool {
-	self, _ := g.Self()
+	self, _ := bridge.Group(g).Self()
 	committed := g.Committed()
 	return committed > 0 && slices.ContainsFunc(g.Ledger().Configurations(), func(e raft.ConfigurationEntry) bool {
 		_, listed := e.Configuration.Member(self.ID)
-		return (listed || g.Removed()) && e.ID.Index <= committed
+		return (listed || bridge.Group(g).Removed()) && e.ID.Index <= committed
 	})
 }
 
@@ -78,11 +79,11 @@ func (v *visit) logRequest() service.Request {
 func (v *visit) log() (any, error) {
 	window := v.newFeed()
 	return read(v, v.logRequest(), func(ctx context.Context, _ *service.Request, g service.Group) (*feed, error) {
-		if !knowsBounds(g.Replica) {
+		if !knowsBounds(bridge.PublicGroup(g.Replica)) {
 			return nil, kv.ErrNotReady
 		}
 		f := window
-		first, end := boundsOf(g.Replica)
+		first, end := boundsOf(bridge.PublicGroup(g.Replica))
 		f.open(v, g, first, end)
 		rest, err := f.readEach(func(index uint64) (feedRow, error) {
 			record, err := readEntry(ctx, g, index)

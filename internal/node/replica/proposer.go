@@ -1,0 +1,207 @@
+package replica
+
+import (
+	"errors"
+	"math"
+	"slices"
+
+	"github.com/ledgerkv/ledgerkv/internal/node/config"
+	"github.com/ledgerkv/ledgerkv/internal/node/request"
+	"github.com/ledgerkv/ledgerkv/ledger"
+	"github.com/ledgerkv/ledgerkv/node/model"
+	"github.com/ledgerkv/ledgerkv/raft"
+)
+
+// proposer passes a replica's queued proposals to the core, and completes those whose Ack is not
+// AckQuorum (acks.go). Raft loop.
+type proposer struct {
+	r        *Replica
+	driver   coreDriver
+	core     *raft.Core
+	ledger   *ledger.Ledger
+	progress *progress
+	queue    *request.Queue
+	writer   *logWriter
+
+	// leaderAcks are the proposals that wait only for the local disk, ascending by index.
+	leaderAcks []request.Waiter
+	// newWaiters were registered since the last publishWaiters.
+	newWaiters []request.Waiter
+	// votersLagTo is set if a voter lacks entries up to this index; proposals then don't wait for
+	// it. It is 0 if no voter is known to lag.
+	votersLagTo raft.Index
+	// forwardedTo is the commit index up to which a follower may be waiting for an entry that it has forwarded.
+	forwardedTo uint64
+	// forwarders has the last entry that each follower has forwarded, until that follower has acknowledged it.
+	forwarders map[raft.NodeID]raft.Index
+	// holdUntil is the syncer's turn until which proposals may wait for the last batch to commit.
+	holdUntil uint64
+	timer     request.BatchTimer
+	sequences request.SequenceTips
+	entries   []raft.Entry // scratch
+}
+
+// publishWaiters hands the proposals that were just appended to the applier.
+func (pr *proposer) publishWaiters() {
+	if len(pr.newWaiters) > 0 || len(pr.leaderAcks) > 0 {
+		pr.r.yield.concurrentWriters.Store(pr.r.waiting.Add(pr.newWaiters)+len(pr.leaderAcks) > 1)
+		pr.newWaiters = pr.newWaiters[:0]
+	}
+}
+
+// take proposes what is queued. While the other loops are behind, proposals stay queued;
+// the queue is bounded, and progress wakes the Raft loop. On a full disk they are refused.
+func (pr *proposer) take() (more bool) {
+	if pr.queue.Empty() {
+		return false
+	}
+	// The batch needs an output of its own, and an earlier one may end this replica's leadership.
+	if !pr.driver.takeOutput(nil, nil) {
+		return false
+	}
+	if !pr.driver.leads() {
+		request.FailAll(pr.queue.Take(math.MaxUint64, math.MaxUint32),
+			&raft.NotLeaderError{Leader: pr.r.roles.load().Leader})
+		return false
+	}
+	if pr.writer.overloaded() || pr.awaitsLargerBatch() {
+		return false
+	}
+	pr.r.driver.maintenance.joinWrite()
+	room, largest := max(turnBytes, uint64(pr.queue.FirstSize())), uint32(math.MaxUint32)
+	if pr.ledger.Room(0) < math.MaxInt64 { // the disk is full
+		// A record that does not fit into the rest of a segment wastes that rest, so the usable
+		// space depends on the largest record. A larger one that arrives from now on waits for the
+		// next turn.
+		largest = pr.queue.LargestRecord()
+		room = min(room, pr.ledger.Room(largest))
+	}
+	pr.queue.Appending.Lock()
+	defer pr.queue.Appending.Unlock()
+	batch := pr.queue.Take(room, largest)
+	if len(batch) > 0 {
+		if inOrder := pr.refuseOutOfOrder(batch); len(inOrder) > 0 {
+			pr.propose(inOrder)
+		}
+		return !pr.queue.Empty()
+	}
+	pr.r.space.full.Store(true) // the ticker has the provisioner try again
+	pr.refuse(pr.refuseOutOfOrder(pr.queue.Take(math.MaxUint64, math.MaxUint32)), pr.r.noSpaceError())
+	return false
+}
+
+// awaitsLargerBatch reports whether the queued proposals wait for more. They may miss a flush that way, which on a
+// slow disk costs more than any batch saves.
+func (pr *proposer) awaitsLargerBatch() bool {
+	if pr.r.Node.syncer.Disk.FlushTime() >= raft.DefaultStallTimeout {
+		return false
+	}
+	return !pr.queue.AtLeast(pr.entriesInFlight()) || pr.holdBack()
+}
+
+// entriesInFlight returns the number of entries that are neither durable here nor committed. While
+// there are more of them than queued proposals, the proposals wait: the next flush begins only
+// after the current one, and a larger batch costs the same message and flush. A lone writer never
+// waits, and no proposal is held back for a peer or for space on a full disk.
+func (pr *proposer) entriesInFlight() uint64 {
+	last := uint64(pr.ledger.Last().Index)
+	if pr.r.space.full.Load() {
+		return 0
+	}
+	return last - min(last, max(pr.progress.synced.Load(), pr.progress.commit.Load()))
+}
+
+const (
+	// smallBatch is the number of proposals below which a batch's fixed costs dominate.
+	smallBatch = 32
+	// holdTurns bounds how many turns of the syncer holdBack lasts after a batch.
+	holdTurns = 8
+)
+
+// holdBack reports whether a small batch is to wait for the previous one to commit, and arranges
+// for the Raft loop to be woken if so. Groups that share the syncer's flushes each get a fraction of
+// the proposals, but pay in full for each batch: messages, wake-ups and a write on every replica.
+// The wait ends early when the syncer no longer has several groups to flush, and after holdTurns,
+// so its length depends on the local disk and not on the distance to the peers.
+func (pr *proposer) holdBack() bool {
+	s := pr.r.Node.syncer
+	if !s.Shared.Load() || s.Turns.Load() >= pr.holdUntil || pr.r.space.full.Load() {
+		return false
+	}
+	if pr.progress.commit.Load() >= uint64(pr.ledger.Last().Index) || pr.queue.AtLeast(smallBatch) {
+		return false
+	}
+	pr.r.writes.Wake() // the syncer wakes the Raft loop after its next turn
+	return true
+}
+
+// noteAck has the commit index announced if a follower acknowledges entries that it may have forwarded. It could not be
+// told of their commit before, and the others may have committed later entries meanwhile, such as the lease clock's.
+func (pr *proposer) noteAck(from raft.NodeID, last raft.Index) {
+	forwarded, waits := pr.forwarders[from]
+	if !waits {
+		return
+	}
+	pr.forwardedTo = max(pr.forwardedTo, pr.progress.commit.Load())
+	if last >= forwarded {
+		delete(pr.forwarders, from)
+	}
+}
+
+// propose proposes one batch and appends it to the tail. REQUIRES: the core has no output.
+func (pr *proposer) propose(batch []*request.Pending) {
+	pr.entries = pr.entries[:0]
+	propose := pr.core.ProposeAsync
+	pr.holdUntil = 0 // callers that don't wait for a quorum are back before the commit
+	for _, p := range batch {
+		pr.entries = p.AppendEntries(pr.entries)
+		if p.RemoteCaller != nil {
+			pr.forwardedTo = uint64(pr.ledger.Last().Index) + uint64(len(pr.entries))
+			from, _ := p.RemoteCaller.Origin()
+			pr.forwarders[from] = raft.Index(pr.forwardedTo)
+		}
+		if p.Ack != model.AckLeader {
+			propose, pr.holdUntil = pr.core.Propose, pr.r.Node.syncer.Turns.Load()+holdTurns
+		}
+	}
+	defer clear(pr.entries) // An idle group would keep the bodies in memory.
+	if err := propose(pr.entries); err != nil {
+		if errors.Is(err, raft.ErrNoSpace) {
+			pr.refuse(batch, errOthersFull)
+			return
+		}
+		request.FailAll(batch, err)
+		return
+	}
+	releases := func(p *request.Pending) bool { return p.Kind == raft.KindData && pr.r.wouldRelease(p.Body) }
+	if pr.r.space.full.Load() && slices.ContainsFunc(batch, releases) {
+		pr.r.beginRelief(pr.ledger.Last().Index + raft.Index(len(pr.entries)))
+	}
+	pr.timer.Begin(batch, pr.ledger.Last().Index+raft.Index(len(pr.entries)))
+	if !pr.driver.takeOutput(nil, batch) { // the replica has stopped, and nothing of the batch has left it
+		request.FailAll(batch, pr.r.Failure.Load())
+	}
+}
+
+// register makes a proposal wait for the acknowledgement level that it asks for.
+func (pr *proposer) register(w request.Waiter) {
+	pr.sequences.NoteAppended(w.Pending)
+	if w.Pending.Ack == model.AckLeader {
+		pr.leaderAcks = append(pr.leaderAcks, w)
+	} else {
+		pr.newWaiters = append(pr.newWaiters, w)
+	}
+}
+
+// abandonWaiters ends the wait for entries whose outcome this node will never learn, as it was
+// removed.
+func (pr *proposer) abandonWaiters(commit raft.Index) {
+	for _, w := range pr.r.waiting.TakeAbove(commit) {
+		w.Pending.Complete(model.Proposed{}, config.Uncertain(errRemoved))
+	}
+}
+
+// refuseOutOfOrder fails the proposals that may not be appended now, and returns the others.
+func (pr *proposer) refuseOutOfOrder(batch []*request.Pending) []*request.Pending {
+	return pr.sequences.RefuseOutOfOrder(batch, pr.r.roles.load().Term, pr.r.notLeaderError)
+}

@@ -1,0 +1,4 @@
+package replica
+
+// RetainingStore is retainingStore for the external tests.
+var RetainingStore = retainingStore
