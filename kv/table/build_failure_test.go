@@ -81,7 +81,10 @@ func TestARowCannotOutgrowOneDelete(t *testing.T) {
 			t.Run(fmt.Sprint(name, " legacy=", legacy), func(t *testing.T) {
 				onLargeStore(t, func(t *testing.T, ctx context.Context, cluster *kvtest.Cluster) {
 					store := cluster.Store(0)
-					thirds := table.NewWith[string, int]("thirds", table.Options{LegacyLayout: legacy})
+					if legacy {
+						createLegacy(t, store, "thirds")
+					}
+					thirds := table.New[string, int]("thirds")
 					from := func(least int) func(int) []string {
 						return func(n int) []string {
 							if n < least {

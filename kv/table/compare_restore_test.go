@@ -29,7 +29,7 @@ func TestAnUndoDuringPrepareIsNoMismatch(t *testing.T) {
 	for nth := range int32(3) {
 		t.Run(fmt.Sprint("after range ", nth+1), func(t *testing.T) {
 			onStore(t, func(t *testing.T, ctx context.Context, store *kv.Store) {
-				loadWithCapital(t, store, table.Options{}, 3, 1)
+				loadWithCapital(t, store, 3, 1)
 				opts := undo.Options{Prefix: []byte("people/row/"), Revision: currentRevision(t, store), Overwrite: true}
 				require.NoError(t, startBuild("first", table.Options{}).On(store).Put(ctx, 1, user{Email: "bob@x"}))
 

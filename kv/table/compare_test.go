@@ -45,8 +45,8 @@ func (p *process) emailFor(build string) func(user) string {
 }
 
 // loadWithCapital stores rows, of which one has the address "Ann@x".
-func loadWithCapital(t *testing.T, db kv.DB, opts table.Options, rows, capital int) {
-	p := startBuild("first", opts)
+func loadWithCapital(t *testing.T, db kv.DB, rows, capital int) {
+	p := startBuild("first", table.Options{})
 	_, err := p.On(db).Load(t.Context(), persons(rows), table.BulkOptions{})
 	require.NoError(t, err)
 	require.NoError(t, p.On(db).Put(t.Context(), capital, user{Email: "Ann@x"}))
@@ -66,10 +66,12 @@ func (p *process) requireMismatch(t *testing.T, db kv.DB) {
 func TestAChangedFunctionIsNoticedInAnyRow(t *testing.T) {
 	onEachDB(t, func(t *testing.T, ctx context.Context, db kv.DB) {
 		for i, capital := range []int{0, 999, 1000, 1099} {
-			opts := table.Options{LegacyLayout: i%2 == 0}
-			loadWithCapital(t, db, opts, 1100, capital)
-			startBuild("lower", opts).requireMismatch(t, db)
-			require.NoError(t, startBuild("first", opts).Drop(ctx, db, table.BulkOptions{}))
+			if i%2 == 0 {
+				createLegacy(t, db, "people")
+			}
+			loadWithCapital(t, db, 1100, capital)
+			startBuild("lower", table.Options{}).requireMismatch(t, db)
+			require.NoError(t, startBuild("first", table.Options{}).Drop(ctx, db, table.BulkOptions{}))
 			require.Empty(t, dump(t, db, "people/"))
 		}
 	})
@@ -78,7 +80,7 @@ func TestAChangedFunctionIsNoticedInAnyRow(t *testing.T) {
 func TestEachBuildComparesAnIndexOnce(t *testing.T) {
 	onStore(t, func(t *testing.T, ctx context.Context, store *kv.Store) {
 		const rows, remembered = 300, 16
-		loadWithCapital(t, store, table.Options{}, rows, 150)
+		loadWithCapital(t, store, rows, 150)
 		compared := func(build int) int64 {
 			p := startBuild(fmt.Sprint(build), table.Options{})
 			require.NoError(t, table.Prepare(ctx, store, p))
@@ -123,7 +125,7 @@ func TestTheWritesOfAChangedFunctionHideNoRowFromTheRightOne(t *testing.T) {
 
 func TestARebuildMakesEveryBuildCompareAgain(t *testing.T) {
 	onStore(t, func(t *testing.T, ctx context.Context, store *kv.Store) {
-		loadWithCapital(t, store, table.Options{}, 300, 150)
+		loadWithCapital(t, store, 300, 150)
 		require.NoError(t, table.Prepare(ctx, store, startBuild("first", table.Options{})))
 		lower := startBuild("lower", table.Options{})
 		lower.requireMismatch(t, store)
@@ -135,7 +137,7 @@ func TestARebuildMakesEveryBuildCompareAgain(t *testing.T) {
 
 func TestDuplicatesAndUnreadableRowsAreNoMismatch(t *testing.T) {
 	onStore(t, func(t *testing.T, ctx context.Context, store *kv.Store) {
-		loadWithCapital(t, store, table.Options{}, 300, 150)
+		loadWithCapital(t, store, 300, 150)
 		require.NoError(t, table.New[int, user]("people").On(store).Put(ctx, 151, user{Email: "Ann@x"}))
 		row, err := store.Range(ctx, kv.RangeOptions{Prefix: []byte("people/row/"), Limit: 1})
 		require.NoError(t, err)
@@ -158,7 +160,7 @@ func (db *slowRanges) Range(ctx context.Context, opts kv.RangeOptions) (kv.Range
 func TestALargeTableIsComparedInTheBackground(t *testing.T) {
 	onStore(t, func(t *testing.T, ctx context.Context, store *kv.Store) {
 		const awaited = 10_000
-		loadWithCapital(t, store, table.Options{}, awaited+1500, awaited+1200)
+		loadWithCapital(t, store, awaited+1500, awaited+1200)
 		slow := &slowRanges{store}
 		lower := startBuild("lower", table.Options{})
 		requireCount(t, slow, 0, lower.byEmail.Where("nobody"))
@@ -188,7 +190,7 @@ func TestALargeTableIsComparedInTheBackground(t *testing.T) {
 func TestAReaderComparesWithoutTheRightToWriteOrAMajority(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cluster, ctx := kvtest.New(t, 3), t.Context()
-		loadWithCapital(t, cluster.Store(0), table.Options{}, 1100, 500)
+		loadWithCapital(t, cluster.Store(0), 1100, 500)
 		reader := clientWithRules(t, cluster, "read kv:people/*")
 		requireCount(t, reader, 1, startBuild("same", table.Options{}).byEmail.Where("Ann@x"))
 		_, err := startBuild("lower", table.Options{}).byEmail.Where("ann@x").Count(ctx, reader)

@@ -35,8 +35,8 @@ type directory struct {
 	byEmail, byTag *table.Secondary[string, string, user]
 }
 
-func newDirectory(legacy, withTags bool) directory {
-	d := directory{users: table.NewWith[string, user]("users", table.Options{LegacyLayout: legacy})}
+func newDirectory(withTags bool) directory {
+	d := directory{users: table.New[string, user]("users")}
 	d.byEmail = table.UniqueIndex(d.users, "email", email)
 	if withTags {
 		d.byTag = table.MultiIndex(d.users, "tag", tags)
@@ -64,10 +64,13 @@ func TestLayoutsAgreeWithAModel(t *testing.T) {
 				r := layoutRun{
 					T: t, random: rand.New(rand.NewPCG(seed, 0)),
 					cluster: kvtest.NewWith(t, 1, kvtest.Options{Engine: engine}),
-					older:   newDirectory(legacy, false), newer: newDirectory(legacy, true),
+					older:   newDirectory(false), newer: newDirectory(true),
 					rows: map[string]user{}, deadlines: map[string]time.Time{},
 				}
 				r.client = r.cluster.Client()
+				if legacy {
+					createLegacy(t, r.client, "users")
+				}
 				require.NoError(t, table.Prepare(t.Context(), r.db(), r.newer.users))
 				requireLayout(t, r.db(), legacy)
 				for range 100 {
@@ -80,6 +83,12 @@ func TestLayoutsAgreeWithAModel(t *testing.T) {
 			})
 		})
 	}
+}
+
+// createLegacy stores an empty table of format 1, in which a later write records its declarations.
+func createLegacy(t *testing.T, db kv.DB, name string) {
+	t.Helper()
+	putRaw(t, db, name+"/catalog", `{"format":1}`)
 }
 
 func requireLayout(t *testing.T, db kv.DB, legacy bool) {
@@ -211,7 +220,7 @@ func TestAnExpiredRowLeavesTheEntryOfItsSuccessor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx := t.Context()
 		cluster := kvtest.New(t, 1)
-		users := newDirectory(false, true).users
+		users := newDirectory(true).users
 		row := user{Email: "a@x", Tags: []string{"000012"}}
 		require.NoError(t, users.On(cluster.Store(0)).PutWith(ctx, "ann", row, table.PutOptions{TTL: time.Minute}))
 		cluster.Stop(0)
@@ -236,11 +245,14 @@ func TestARestoredTableIsCompactOnlyIfBothSidesAre(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx := t.Context()
 		current := kvtest.New(t, 1).Store(0)
-		d := newDirectory(false, true)
+		d := newDirectory(true)
 		create := func(store *kv.Store, legacy bool, key string) {
 			require.NoError(t, d.users.Drop(ctx, store, table.BulkOptions{}))
 			if key != "" {
-				require.NoError(t, newDirectory(legacy, true).users.On(store).Put(ctx, key, user{Email: key}))
+				if legacy {
+					createLegacy(t, store, "users")
+				}
+				require.NoError(t, newDirectory(true).users.On(store).Put(ctx, key, user{Email: key}))
 				requireLayout(t, store, legacy)
 			}
 		}

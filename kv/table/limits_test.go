@@ -38,14 +38,14 @@ func TestATransactionHoldsTheDocumentedNumberOfRows(t *testing.T) {
 		// rounding is how far the page may stay below the limit.
 		rounding int
 	}{
-		"inserted, without an index":                    {},
-		"inserted, with one index":                      {indexes: 1},
-		"inserted, with two indexes":                    {indexes: 2},
-		"inserted, with two indexes and `LegacyLayout`": {indexes: 2, legacy: true},
-		"inserted, with one unique index":               {indexes: 1, unique: true},
-		"inserted with a TTL, without an index":         {ttl: time.Hour, rounding: 100},
-		"replaced, with a new value in its one index":   {indexes: 1, exists: true},
-		"deleted, with one index":                       {indexes: 1, exists: true, deletes: true},
+		"inserted, without an index":                  {},
+		"inserted, with one index":                    {indexes: 1},
+		"inserted, with two indexes":                  {indexes: 2},
+		"inserted, with two indexes in format 1":      {indexes: 2, legacy: true},
+		"inserted, with one unique index":             {indexes: 1, unique: true},
+		"inserted with a TTL, without an index":       {ttl: time.Hour, rounding: 100},
+		"replaced, with a new value in its one index": {indexes: 1, exists: true},
+		"deleted, with one index":                     {indexes: 1, exists: true, deletes: true},
 	}
 	documented := documentedRows(t)
 	require.Len(t, documented, len(cases))
@@ -57,7 +57,10 @@ func TestATransactionHoldsTheDocumentedNumberOfRows(t *testing.T) {
 			t.Cleanup(func() { require.NoError(t, store.Close()) })
 			require.Contains(t, documented, name)
 			tooMany := documented[name] + c.rounding + 1
-			numbers := table.NewWith[int, int]("numbers", table.Options{LegacyLayout: c.legacy})
+			if c.legacy {
+				createLegacy(t, store, "numbers")
+			}
+			numbers := table.New[int, int]("numbers")
 			declare := table.Index[int, int, int]
 			if c.unique {
 				declare = table.UniqueIndex[int, int, int]

@@ -41,8 +41,8 @@ func crateOf(id int64) crate {
 	return p
 }
 
-func loadCrates(t *testing.T, db kv.DB, opts table.Options) crates {
-	p := crates{Table: table.NewWith[int64, crate]("crates", opts)}
+func loadCrates(t *testing.T, db kv.DB) crates {
+	p := crates{Table: table.New[int64, crate]("crates")}
 	p.byCode = table.UniqueIndex(p.Table, "code", func(p crate) string { return p.Code })
 	p.byDepot = table.Index(p.Table, "depot", func(p crate) int64 { return p.Depot })
 	require.NoError(t, table.Prepare(t.Context(), db, p.Table))
@@ -128,11 +128,14 @@ func requireEveryWay[S any](t *testing.T, db kv.DB, q table.Query[S, int64, crat
 
 func TestAReplicaAndRequestsServeAQueryAlike(t *testing.T) {
 	type wrapper struct{ *kv.Store }
-	for name, opts := range map[string]table.Options{"compact": {}, "legacy": {LegacyLayout: true}} {
+	for name, legacy := range map[string]bool{"compact": false, "legacy": true} {
 		t.Run(name, func(t *testing.T) {
 			onEachEngine(t, func(t *testing.T, c *kvtest.Cluster) {
 				store := c.Store(0)
-				p := loadCrates(t, store, opts)
+				if legacy {
+					createLegacy(t, store, "crates")
+				}
+				p := loadCrates(t, store)
 				const expired, leased = 10, 13
 				for id, ttl := range map[int64]time.Duration{expired: time.Second, leased: time.Hour} {
 					require.NoError(t, p.On(store).PutWith(t.Context(), id, crateOf(id), table.PutOptions{TTL: ttl}))
@@ -161,7 +164,7 @@ func TestTheBodyOfAQueryMayWriteAndQuery(t *testing.T) {
 	onEachEngine(t, func(t *testing.T, c *kvtest.Cluster) {
 		ctx := t.Context()
 		db := c.Host(0).DB("kv")
-		p := loadCrates(t, db, table.Options{})
+		p := loadCrates(t, db)
 		want := crateIDs(func(id int64) bool { return id%depotCount == 0 })
 		requireCrates(t, want, func(yield func(table.Row[int64, crate], error) bool) {
 			for row, err := range p.byDepot.Where(0).Rows(ctx, db) {
@@ -181,7 +184,7 @@ func TestTheBodyOfAQueryMayWriteAndQuery(t *testing.T) {
 func TestAQueryDoesNotKeepItsStoreFromClosing(t *testing.T) {
 	onEachEngine(t, func(t *testing.T, c *kvtest.Cluster) {
 		store := c.Store(0)
-		p := loadCrates(t, store, table.Options{})
+		p := loadCrates(t, store)
 		var last error
 		for row, err := range p.byDepot.Where(0).Rows(t.Context(), store) {
 			if err == nil {
@@ -198,7 +201,7 @@ func TestAQueryDoesNotKeepItsStoreFromClosing(t *testing.T) {
 
 func TestAFailedReadEndsItsQuery(t *testing.T) {
 	onStore(t, func(t *testing.T, ctx context.Context, store *kv.Store) {
-		p := loadCrates(t, store, table.Options{})
+		p := loadCrates(t, store)
 		failure := errors.New("failure")
 		var errs []error
 		require.ErrorIs(t, kv.Read(ctx, store, func(tx *kv.Tx) error {
@@ -262,7 +265,7 @@ func TestAHandlesQueryContinuesWhenItsNodeLosesTheReplica(t *testing.T) {
 		c := kvtest.New(t, 3)
 		c.SetLeader(0)
 		db := c.Host(2).DB("kv")
-		p := loadCrates(t, db, table.Options{})
+		p := loadCrates(t, db)
 		all := crateIDs(func(int64) bool { return true })
 		removed := c.Store(2).Group()
 		requireCrates(t, all, func(yield func(table.Row[int64, crate], error) bool) {
@@ -285,7 +288,7 @@ func TestAHandlesQueryDoesNotContinueInTheNextStoreOfItsName(t *testing.T) {
 		create := func() crates {
 			_, err := host.CreateGroup(ctx, kv.NewGroup{Name: "acme"})
 			require.NoError(t, err)
-			return loadCrates(t, host.DB("acme"), table.Options{})
+			return loadCrates(t, host.DB("acme"))
 		}
 		p := create()
 		var last error

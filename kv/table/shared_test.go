@@ -109,7 +109,7 @@ func TestTheTablesAndWrappersOfRequestsShareTheirWork(t *testing.T) {
 func TestClosuresOfRequestsCompareALargeTableOnce(t *testing.T) {
 	onStore(t, func(t *testing.T, ctx context.Context, store *kv.Store) {
 		const rows = 1100
-		loadWithCapital(t, store, table.Options{}, rows, 1)
+		loadWithCapital(t, store, rows, 1)
 		var calls atomic.Int64
 		concurrently(8, func(int) {
 			byEmail := table.UniqueIndex(plainPeople(), "email", func(u user) string { calls.Add(1); return u.Email })
@@ -148,7 +148,7 @@ func TestTablesWithEqualCodecsShareTheirComparison(t *testing.T) {
 
 func TestClosuresWithOneNameShareNoComparison(t *testing.T) {
 	onStore(t, func(t *testing.T, ctx context.Context, store *kv.Store) {
-		loadWithCapital(t, store, table.Options{}, 100, 50)
+		loadWithCapital(t, store, 100, 50)
 		for _, build := range []string{"same", "lower", "same", "lower"} {
 			_, err := table.UniqueIndex(plainPeople(), "email", new(process).emailFor(build)).Query().Count(ctx, store)
 			require.Equal(t, build == "lower", errors.Is(err, table.ErrIndexMismatch), "%s: %v", build, err)

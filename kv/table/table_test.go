@@ -102,7 +102,8 @@ func TestRowOperations(t *testing.T) {
 // This layout is stored, and docs/internals/format.md describes it.
 func TestTableFormat(t *testing.T) {
 	onStore(t, func(t *testing.T, ctx context.Context, store *kv.Store) {
-		users := newDirectory(true, false).users
+		createLegacy(t, store, "users")
+		users := newDirectory(false).users
 		table.SetBuild(users, "b1")
 		ann := user{Email: "a@x", Tags: []string{"on call", "dev", "dev"}}
 		deadline := fmt.Sprint(time.Now().Add(time.Hour).UnixMicro())

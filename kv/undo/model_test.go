@@ -46,7 +46,10 @@ func TestUndoingOneMistakeAmongDeletesTTLsAndWritesMatchesAModel(t *testing.T) {
 	for seed := first; seed < first+tier.Pick[uint64](6, 200); seed++ {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			run(t, 1, nil, func(t *testing.T, f *fixture) {
-				rows := f.newAccountsWith(table.Options{LegacyLayout: seed%2 == 1})
+				if seed%2 == 1 { // The table has the layout of earlier releases.
+					f.write(`accounts/catalog={"format":1}`)
+				}
+				rows := f.newAccounts()
 				s := &service{
 					fixture: f, accounts: rows, random: rand.New(rand.NewPCG(seed, 1)), model: map[string]fact{},
 				}

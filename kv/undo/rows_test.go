@@ -26,10 +26,8 @@ type accounts struct {
 	unique, start, ones *table.Secondary[string, accountKey, string]
 }
 
-func (f *fixture) newAccounts() accounts { return f.newAccountsWith(table.Options{}) }
-
-func (f *fixture) newAccountsWith(opts table.Options) accounts {
-	a := accounts{rows: table.NewWith[accountKey, string]("accounts", opts)}
+func (f *fixture) newAccounts() accounts {
+	a := accounts{rows: table.New[accountKey, string]("accounts")}
 	a.ones = table.MultiIndex(a.rows, "ones", func(v string) []string { return strings.Split(v, "1")[1:] })
 	a.unique = table.UniqueIndex(a.rows, "unique", func(v string) string { return v })
 	a.start = table.Index(a.rows, "start", func(v string) string { return v[:1] })

@@ -12,7 +12,7 @@ import (
 // OpenCatalog is ReadCatalog for a transaction that may create the table. It chooses the format of a new one.
 func (t *Table) OpenCatalog(tx *txn.Tx) (tablecatalog.Catalog, error) {
 	c, err := t.ReadCatalog(source.In(tx))
-	if err != nil || c.Format != 0 || t.LegacyLayout {
+	if err != nil || c.Format != 0 {
 		return c, err
 	}
 	// Release 0.3 writes no catalog for a table without indexes. Any other creator conflicts on the catalog.

@@ -34,7 +34,7 @@ func (t *Table) describe(details []any) string {
 	var text strings.Builder
 	t.mu.RLock()
 	defer t.mu.RUnlock()
-	fmt.Fprintln(&text, details, t.Encoding(), t.LegacyLayout, t.retired)
+	fmt.Fprintln(&text, details, t.Encoding(), t.retired)
 	for _, x := range t.indexes {
 		fmt.Fprintln(&text, x.Name, x.Definition, x.Function)
 	}

@@ -36,8 +36,8 @@ type Declaration struct {
 	// BuildID identifies the program's executable.
 	BuildID func() string
 
-	// These are the table.Options of the same names.
-	LegacyLayout, SkipFullComparison bool
+	// SkipFullComparison is that of table.Options.
+	SkipFullComparison bool
 }
 
 // Table is a table as the program declares it. It is safe for concurrent use. Init sets its exported fields, which

@@ -41,8 +41,7 @@ type people struct {
 }
 
 func (r *run) declarePeople(indexes ...string) people {
-	opts := table.Options{LegacyLayout: r.seed%3 == 0}
-	p := people{table.NewWith[string, person]("people", opts), map[string]*table.Secondary[string, string, person]{}}
+	p := people{table.New[string, person]("people"), map[string]*table.Secondary[string, string, person]{}}
 	// All versions have one executable and one row type, so a program has to say that it is older than what it lacks.
 	for i := range int64(maxMigrations) {
 		p.BeforeMigration(migrationName(i + 1))
@@ -81,6 +80,11 @@ type tables struct {
 // startTables starts clients that write and query a table while its indexes are dropped and built.
 func (r *run) startTables(keys int) *tables {
 	w := &tables{run: r, keys: keys}
+	if r.seed%3 == 0 { // The table has the layout of earlier releases.
+		if _, err := r.cluster.Client().Put(r.ctx, []byte("people/catalog"), []byte(`{"format":1}`)); err != nil {
+			r.t.Fatalf("seed %d: creating the table: %v", r.seed, err)
+		}
+	}
 	for i := range 3 {
 		program := r.declarePeople("city", "email", "tag")
 		r.start(fmt.Sprint("table writer ", i), func(a *actor) { w.write(a, program) })
