@@ -122,14 +122,14 @@ func TestQueriesIncludeTheWritesOfAVersionWithoutTheIndex(t *testing.T) {
 	})
 }
 
-func TestAnIndexOfAReleasedProgramIsProtectedUntilPrepare(t *testing.T) {
+func TestAWriterMarksItsRowsInAnIndexThatRelease03HasRecorded(t *testing.T) {
 	onStore(t, func(t *testing.T, ctx context.Context, store *kv.Store) {
 		putRaw(t, store, "users/catalog",
 			`{"format":1,"indexes":{"city":{"state":"ready","generation":1,"type":"string"}}}`)
-		users := newUsers()
-		require.ErrorIs(t, users.On(store).Put(ctx, "ann", user{}), table.ErrIndexMismatch)
-		require.NoError(t, table.Prepare(ctx, store, users))
-		require.NoError(t, users.On(store).Put(ctx, "ann", user{}))
+		require.NoError(t, newUsers().On(store).Put(ctx, "ann", user{City: "Oslo"}))
+		byCity := table.Index(newUsers(), "city", city)
+		require.Equal(t, []string{"ann"}, keysOf(t, byCity.Where("Oslo").Rows(ctx, store)))
+		require.NoError(t, byCity.Verify(ctx, store))
 	})
 }
 

@@ -52,7 +52,7 @@ func (t *Table[K, V]) Migrate(name string, change func(key K, value *V) error) *
 //
 // A row must not be converted twice. So this program's other puts wait for the conversion, and fail with
 // ErrEncodingMismatch if it stops. Prepare fails with that if a migration that is declared earlier has not finished.
-// It can't refuse them if it has a custom Codec, or if they were built with release 0.4 or earlier.
+// It can't refuse them if it has a custom Codec.
 func Convert[Old, K, V any](t *Table[K, V], name string, convert func(key K, old Old) (V, error)) *Table[K, V] {
 	codec, _, codecErr := newRowCodec(t.core.options.Codec, reflect.TypeFor[Old]())
 	localize, zoneErr := newLocalizer(codec, t.core.options.Location)

@@ -1,7 +1,6 @@
 package index
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 
@@ -22,9 +21,6 @@ const (
 	manyUnindexed = 256
 )
 
-// emptyProgress is the encoded position at which a build begins.
-var emptyProgress = []byte{0x80}
-
 // Refresh builds an index that a restore has invalidated, or indexes its unindexed rows if they are many.
 // It then restarts the source, which in a transaction is an error. It does neither for a read at a weak level,
 // which must not write or wait for a quorum.
@@ -34,14 +30,6 @@ func (t *Table) Refresh(from source.Source, x *schema.Index, r tablecatalog.Inde
 	}
 	ctx, db := from.Store()
 	b := builder{table: t, index: x, db: db, record: r}
-	// A stored catalog lacks Marks and Lagging if release 0.3 was the last to rewrite it.
-	if r.State == tablecatalog.Building && !r.Marks && !r.Lagging && !r.Rebuild {
-		reset, _, err := from.Untracked().Get(b.keys().ReleasedProgress())
-		if err != nil {
-			return false, err
-		}
-		r.Rebuild = bytes.Equal(reset.Value, emptyProgress)
-	}
 	weak := kvop.AllowsStale(from.Level())
 	if r.Rebuild && weak {
 		return false, t.schema.IndexError(x.Name, schema.ErrNotBuilt, "a restore has invalidated it; call Prepare")

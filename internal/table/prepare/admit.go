@@ -62,31 +62,20 @@ func (p *preparation) register(ctx context.Context, t *Table) error {
 			return err
 		}
 		checked = true
-		if err := t.allowMarks(tx); err != nil {
+		if err := t.recordDeclarations(tx); err != nil {
 			return err
 		}
 		return t.owed.RecordProgram(tx, c)
 	})
 	if err != nil && checked {
 		// A program without the right or the space to write must start all the same. Its first put records its kinds.
-		return source.Maintain(ctx, p.db, t.allowMarks)
+		return source.Maintain(ctx, p.db, t.recordDeclarations)
 	}
 	return err
 }
 
-// allowMarks records the table's declarations, and lets programs write that lack an index which release 0.3 has
-// recorded.
-func (t *Table) allowMarks(tx *txn.Tx) error {
-	c, err := t.schema.RegisterUnchecked(tx)
-	if err != nil {
-		return err
-	}
-	for name, r := range c.Indexes {
-		if r.Maintained() && !r.Marks {
-			r.Marks = true
-			c = c.With(name, r)
-			t.schema.WriteCatalog(tx, c)
-		}
-	}
-	return nil
+// recordDeclarations records the table's encoding and indexes, but not its kinds.
+func (t *Table) recordDeclarations(tx *txn.Tx) error {
+	_, err := t.schema.RegisterUnchecked(tx)
+	return err
 }

@@ -166,10 +166,6 @@ func (t *Table) planIndexes(
 		if !r.Maintained() || schema.FindIndex(declared, name) != nil {
 			continue
 		}
-		if !r.Marks {
-			return nil, t.schema.IndexError(name, schema.ErrIndexMismatch,
-				"the store has it, but this program does not declare it; call Prepare, declare it, or call DropIndex")
-		}
 		change, err := t.PlanEntries(tx, name, r, t.schema.RowKey(storeKey), nil)
 		if err != nil {
 			return nil, err

@@ -18,7 +18,7 @@ func (t *Table) mustMark(tx *txn.Tx, x *schema.Index, r tablecatalog.Index) (boo
 		return false, nil
 	}
 	err := t.compare.Check(source.In(tx).Untracked(), x, r)
-	if errors.Is(err, schema.ErrIndexMismatch) && r.Marks {
+	if errors.Is(err, schema.ErrIndexMismatch) {
 		return true, nil
 	}
 	return false, err

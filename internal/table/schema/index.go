@@ -75,7 +75,7 @@ func (t *Table) Indexes() []*Index {
 	return t.indexes
 }
 
-// versionMark separates an index's name from its version. Release 0.3 accepts it in a name.
+// versionMark separates an index's name from its version.
 const versionMark = "..v"
 
 // SetVersion renames a declared index for a version. It panics if that is below 1.

@@ -19,8 +19,8 @@ const (
 // Catalog records what every writer of a table has to maintain. Each write reads it, so a change
 // conflicts with all writes in flight.
 //
-// Release 0.3 drops the fields that it does not know when it rewrites a catalog: Encoding, Marks,
-// Lagging, Rebuild and Invalid. Release 0.4 drops the later ones. So their absence must always be safe.
+// A catalog that an early release has stored may lack any field but Format, TTL, and the State, Generation and
+// Definition of an index. So their absence must always be safe.
 type Catalog struct {
 	Format int `json:"format"`
 	// TTL is set once a row has had a TTL. Until then writers don't look for a lease to revoke.
@@ -65,7 +65,8 @@ type Index struct {
 	// index cannot touch its successor.
 	Generation uint64 `json:"generation"`
 	Definition
-	// Marks lets a writer that lacks the index mark its rows as pending, instead of failing.
+	// Marks is set in each new generation, and never read. Without it, a writer of release 0.12 that lacks the index
+	// fails instead of marking its rows.
 	Marks bool `json:"marks,omitempty"`
 	// Lagging means that a Building index lacks only the entries of pending rows.
 	Lagging bool `json:"lagging,omitempty"`
@@ -112,8 +113,8 @@ func (x Index) Uses(generation uint64) bool {
 func (x Index) Abandoned() bool { return x.State == Unbuilt && x.Type != "" }
 
 // Unfinished reports whether the index is being built, and no program can rely on it yet. Programs may have used
-// one with Rebuild before a restore, and one without Marks before release 0.3 rewrote the catalog.
-func (x Index) Unfinished() bool { return x.Maintained() && !x.Built() && !x.Rebuild && x.Marks }
+// one with Rebuild before a restore.
+func (x Index) Unfinished() bool { return x.Maintained() && !x.Built() && !x.Rebuild }
 
 // Dropped reports whether nothing needs the index's entries. With Rebuild, it waits for its program after a restore.
 func (x Index) Dropped() bool { return x.State == Unbuilt && !x.Rebuild }

@@ -58,9 +58,6 @@ func (l Layout) Marks() string { return l.Prefix + "new/" }
 // Progress holds the position of a build.
 func (l Layout) Progress() []byte { return []byte(l.Prefix + "scan") }
 
-// ReleasedProgress holds the position of a build by release 0.3. It is only read.
-func (l Layout) ReleasedProgress() []byte { return []byte(l.Prefix + "build") }
-
 // Compared lists the builds of programs that have compared the index with the rows.
 func (l Layout) Compared() []byte { return []byte(l.Prefix + "compared") }
 
