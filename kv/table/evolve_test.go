@@ -268,8 +268,7 @@ func TestAnIndexIsRebuiltAfterARestoreOverItsTable(t *testing.T) {
 		require.NoError(t, on.Put(ctx, "bob", user{Email: "a"}))
 		require.NoError(t,
 			kv.Restore(ctx, store, strings.NewReader(backup.String()), kv.RestoreOptions{Overwrite: true}))
-		require.Contains(t, dump(t, store, "")["tenant/users/catalog"], `"building"`,
-			"released writers keep checking it")
+		require.Contains(t, dump(t, store, "")["tenant/users/catalog"], `"rebuild":true`)
 
 		_, err := byEmail.Where("a").First(ctx, store)
 		requireDuplicate(t, err, "ann", "bob")

@@ -72,8 +72,8 @@ type Index struct {
 	Lagging bool `json:"lagging,omitempty"`
 	// Rebuild means that a restore or an undo has invalidated the index. Its next user builds it.
 	Rebuild bool `json:"rebuild,omitempty"`
-	// Invalid means that a Building index has to start over, as if it were Unbuilt. Its state only keeps
-	// the writers of release 0.3 checking uniqueness. Newer writers put the index's guard key.
+	// Invalid means that a Building index has to start over, as if it were Unbuilt. Writers put its guard key, so
+	// that a restore or an undo notices them.
 	Invalid bool `json:"invalid,omitempty"`
 	// Compact is set if the generation has the keys of CompactFormat.
 	Compact bool `json:"compact,omitempty"`

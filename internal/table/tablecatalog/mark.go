@@ -55,8 +55,6 @@ func marked(current, source *stored) Catalog {
 		for name, x := range c.Indexes {
 			other := indexes[name]
 			switch {
-			case c == current && x.Maintained() && x.Unique:
-				x = invalidated(x)
 			case other.Invalid && other.Generation >= x.Generation:
 				x = other
 			case x.Maintained() || other.Rebuild:
@@ -68,10 +66,6 @@ func marked(current, source *stored) Catalog {
 	}
 	merged.Indexes = indexes
 	return merged
-}
-
-func invalidated(x Index) Index {
-	return Index{State: Building, Generation: x.Generation, Definition: x.Definition, Rebuild: true, Invalid: true}
 }
 
 // coverGenerations raises the generations of unbuilt indexes to those in a put of an index key, so that no

@@ -69,8 +69,8 @@ func (g *Guard) unmark(ctx context.Context, name string, t *table) error {
 }
 
 // unmarkInSteps stores next as the catalog of a table that no transaction can compare as a whole. It first
-// makes the indexes Invalid. From then on a writer either maintains them, as release 0.3 does, or puts
-// their guard keys, so comparing those is enough. The indexes stay marked until the last step.
+// makes the indexes Invalid. From then on each writer puts their guard keys, so comparing those is enough. The
+// indexes stay marked until the last step.
 func (g *Guard) unmarkInSteps(ctx context.Context, name string, t *table, next Catalog, found content) error {
 	key := catalogKey(name)
 	interim := t.current.Catalog
@@ -102,6 +102,10 @@ func (g *Guard) unmarkInSteps(ctx context.Context, name string, t *table, next C
 	}
 	_, err = g.repeat(ctx, replace(result.Revision, t.current.data))
 	return err
+}
+
+func invalidated(x Index) Index {
+	return Index{State: Building, Generation: x.Generation, Definition: x.Definition, Rebuild: true, Invalid: true}
 }
 
 // content describes the rows and index keys of a table in the store.
