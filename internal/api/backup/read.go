@@ -64,9 +64,8 @@ type parsedExtras struct {
 // complete. It fills in extras, whose checksums the caller has to check.
 func read(in io.Reader, visit func(readItem) error, extras *parsedExtras) error {
 	whole, sum := newSealed(in), newTextSum()
-	r := text.NewReader(whole)
-	r.Tee(sum)
-	j := text.NewJSON(r, maxText)
+	j := text.NewJSON(text.NewReader(whole), maxText)
+	j.Tee(sum)
 	kind, err := j.Kind()
 	if err == nil && kind != text.Object {
 		err = j.Fault("found %s", kind)
@@ -79,12 +78,11 @@ func read(in io.Reader, visit func(readItem) error, extras *parsedExtras) error 
 		err = j.Members(func(name string) error {
 			switch extras.checksums.last = name; name {
 			case "items":
-				return readItems(j, r, extras.checksums.announced, func(item readItem) error {
+				return readItems(j, extras.checksums.announced, func(item readItem) error {
 					found = item.number
 					return visit(item)
 				})
 			case checksumMember:
-				r.FlushTee()
 				extras.checksums.computed = sum.String()
 			}
 			return extras.take(j, name)
@@ -152,7 +150,7 @@ func (e *parsedExtras) take(j *text.JSON, name string) (err error) {
 	return err
 }
 
-func readItems(j *text.JSON, r *text.Reader, strict bool, visit func(readItem) error) error {
+func readItems(j *text.JSON, strict bool, visit func(readItem) error) error {
 	kind, err := j.Kind()
 	if err != nil {
 		return err
@@ -163,7 +161,7 @@ func readItems(j *text.JSON, r *text.Reader, strict bool, visit func(readItem) e
 	number := uint64(0)
 	return j.Elements(func() error {
 		number++
-		item := readItem{number: number, line: r.Place().Line}
+		item := readItem{number: number, line: j.Line()}
 		if err := item.read(j, strict); err != nil {
 			return err
 		}

@@ -5,7 +5,7 @@
 // is an error that names the line.
 //
 // Reader returns the characters of a file, and tracks the position of each. JSON reads JSON from a
-// Reader, strictly and in bounded memory. Every error of theirs is an
+// Reader with encoding/json/jsontext, strictly and in bounded memory. Every error of theirs is an
 // *Error, which has the position, names the character and says what to write instead.
 //
 // CheckName rejects names with invisible or easily confused characters. Hidden finds such

@@ -1,11 +1,11 @@
 package text
 
 import (
-	"errors"
+	"bytes"
+	"encoding/json/jsontext"
 	"fmt"
 	"io"
-	"regexp"
-	"strings"
+	"unicode/utf8"
 )
 
 // Kind is the type of a JSON value. Its value is the name that messages use.
@@ -21,27 +21,35 @@ const (
 	Null   Kind = "null"
 )
 
-// maxDepth bounds the nesting of values, and maxWord the length of a literal or a number.
+// maxDepth bounds the nesting of values, and maxWord the length of a number.
 const (
 	maxDepth = 100
 	maxWord  = 100
 )
 
-// JSON reads a sequence of JSON values, strictly according to RFC 8259. It rejects duplicate names
-// in an object and unpaired surrogates. It returns numbers as they are written, so the caller
-// checks their range. After an error it is unusable. It is not safe for concurrent use.
+// JSON reads one JSON value piece by piece, with package jsontext. That rejects duplicate names and
+// unpaired surrogates. JSON adds limits, and errors with lines and columns. It returns numbers as they
+// are written, so the caller checks their range. After an error it is unusable. It is not safe for
+// concurrent use.
 type JSON struct {
-	r *Reader
-	// most bounds a string, in bytes.
-	most  int
-	depth int
+	in      *jsonInput
+	decoder *jsontext.Decoder
 	// start is the position of the most recent value or name.
 	start Place
 	text  []byte
 }
 
-// NewJSON reads JSON from r. Strings may have at most maxText bytes.
-func NewJSON(r *Reader, maxText int) *JSON { return &JSON{r: r, most: maxText} }
+// NewJSON reads JSON from r, which it reads ahead. Strings may have at most maxText bytes.
+func NewJSON(r *Reader, maxText int) *JSON {
+	in := &jsonInput{r: r, at: r.at, maxText: maxText, tee: io.Discard}
+	return &JSON{in: in, decoder: jsontext.NewDecoder(in)}
+}
+
+// Tee writes the text that is consumed from now on to w, in UTF-8. w must not fail.
+func (j *JSON) Tee(w io.Writer) { j.in.tee = w }
+
+// Line returns the line of the most recent value or name.
+func (j *JSON) Line() int { return j.start.Line }
 
 // Fault returns an error about the most recent value or name.
 func (j *JSON) Fault(format string, args ...any) error {
@@ -50,176 +58,152 @@ func (j *JSON) Fault(format string, args ...any) error {
 
 // Kind returns the type of the next value, without consuming it.
 func (j *JSON) Kind() (Kind, error) {
-	c, err := j.peekToken()
+	kind, err := j.peek()
 	if err != nil {
 		return "", err
 	}
-	switch {
-	case c == '{':
+	switch kind {
+	case jsontext.KindBeginObject:
 		return Object, nil
-	case c == '[':
+	case jsontext.KindBeginArray:
 		return List, nil
-	case c == '"':
+	case jsontext.KindString:
 		return String, nil
-	case c == 't' || c == 'f':
+	case jsontext.KindTrue, jsontext.KindFalse:
 		return Bool, nil
-	case c == 'n':
+	case jsontext.KindNull:
 		return Null, nil
-	case c == '-' || (c >= '0' && c <= '9'):
+	case jsontext.KindNumber:
 		return Number, nil
-	case letterOrDigit(c), c == '+', c == '.':
-		_, err = j.Word() // Word reports what is wrong with it
-		return "", err
 	}
-	return "", j.unexpected(c, "a value")
+	return "", j.unexpected("a value")
 }
 
-// peekToken skips white space and returns the next character.
-func (j *JSON) peekToken() (rune, error) {
-	for {
-		c, err := j.r.Peek()
-		j.start = j.r.Place()
-		if err == io.EOF && j.start.Line == 1 && j.start.Column == 1 {
-			err = j.Fault("%w: the file is empty", ErrEnd)
-		} else if err == io.EOF {
-			err = j.Fault("%w", ErrEnd)
-		}
-		if err != nil || (c != ' ' && c != '\t' && c != '\n' && c != '\r') {
-			return c, err
-		}
-		if _, err := j.r.Rune(); err != nil {
-			return 0, err
-		}
+// peek consumes what precedes the next token, and returns the token's kind.
+func (j *JSON) peek() (jsontext.Kind, error) {
+	kind := j.decoder.PeekKind()
+	if kind == jsontext.KindInvalid {
+		_, err := j.decoder.ReadToken()
+		return kind, j.explain(err)
 	}
+	j.in.consume(j.in.tokenStart())
+	j.start = j.in.at.Place
+	return kind, nil
 }
 
-// unexpected returns the error for an unexpected character, worded for the file's author.
-func (j *JSON) unexpected(c rune, expected string) error {
-	switch {
-	case c == '/' || c == '#':
-		return j.Fault("expected JSON: found %c: JSON has no comments; remove it", c)
-	case c == '\'':
-		return j.Fault(`expected JSON: found ': strings and names need double quotes`)
-	case invisible(c) || isQuote(c) || (IsDash(c) && expected == "a value"):
-		return j.Fault("expected JSON: found %s: %s", shown(c), remedy(c))
+// expect fails unless the next token is of the given kind.
+func (j *JSON) expect(want jsontext.Kind, described string) error {
+	kind, err := j.peek()
+	if err == nil && kind != want {
+		return j.unexpected(described)
 	}
+	return err
+}
+
+// unexpected returns the error for the token that peek has found.
+func (j *JSON) unexpected(expected string) error {
+	c, _ := utf8.DecodeRune(j.in.ahead)
 	return j.Fault("expected JSON: found %s, expected %s", shown(c), expected)
 }
 
-// Members consumes an object. It calls member for each name, and member must consume the value.
+// bracket consumes the start or the end of an object or an array.
+func (j *JSON) bracket() error {
+	if _, err := j.decoder.ReadToken(); err != nil {
+		return j.explain(err)
+	}
+	j.in.consumeTo(j.decoder.InputOffset())
+	if j.decoder.StackDepth() > maxDepth {
+		return j.Fault("values are nested more than %d deep", maxDepth)
+	}
+	return nil
+}
+
+// scalar consumes a string, a number or a literal, and returns it as written.
+func (j *JSON) scalar() (jsontext.Value, error) {
+	v, err := j.decoder.ReadValue()
+	if err != nil {
+		return nil, j.explain(err)
+	}
+	j.in.consumeTo(j.decoder.InputOffset())
+	return v, nil
+}
+
+// Members consumes an object. It calls member for each name, and member must consume the value. At
+// that call, the text is consumed up to and including the colon.
 func (j *JSON) Members(member func(name string) error) error {
-	seen := map[string]Place{}
-	return j.elements('{', '}', func() error {
-		c, err := j.peekToken()
-		if err == nil && c != '"' {
-			err = j.unexpected(c, "a name in double quotes")
-		}
+	return j.elements(jsontext.KindBeginObject, func() error {
+		text, err := j.quoted("a name in double quotes")
 		if err != nil {
 			return err
 		}
-		text, err := j.Text()
-		if err != nil {
-			return err
+		if j.decoder.PeekKind() != jsontext.KindInvalid { // Otherwise reading the value reports the error.
+			j.in.consume(bytes.IndexByte(j.in.ahead, ':') + 1)
 		}
-		name, at := string(text), j.start
-		if first, twice := seen[name]; twice {
-			return j.Fault("the key %q occurs twice, first in line %d", name, first.Line)
-		}
-		seen[name] = at
-		c, err = j.peekToken()
-		if err == nil && c != ':' {
-			err = j.unexpected(c, "a colon after the name")
-		}
-		if err != nil {
-			return err
-		}
-		_, _ = j.r.Rune()
-		j.start = at
-		return member(name)
+		return member(string(text))
 	})
 }
 
 // Elements consumes an array. It calls element for each value, and element must consume it.
-func (j *JSON) Elements(element func() error) error { return j.elements('[', ']', element) }
+func (j *JSON) Elements(element func() error) error {
+	return j.elements(jsontext.KindBeginArray, element)
+}
 
-func (j *JSON) elements(open, closing rune, element func() error) error {
-	c, err := j.peekToken()
-	if err == nil && c != open {
-		err = j.unexpected(c, string(open))
-	}
-	if j.depth++; err == nil && j.depth > maxDepth {
-		err = j.Fault("values are nested more than %d deep", maxDepth)
-	}
-	if err != nil {
+func (j *JSON) elements(begin jsontext.Kind, element func() error) error {
+	if err := j.expect(begin, begin.String()); err != nil {
 		return err
 	}
-	_, _ = j.r.Rune()
-	for first := true; ; first = false {
-		if c, err = j.peekToken(); err != nil {
+	if err := j.bracket(); err != nil {
+		return err
+	}
+	for {
+		kind, err := j.peek()
+		if err != nil {
 			return err
 		}
-		if c == closing {
-			break
-		}
-		if !first {
-			if c != ',' {
-				return j.unexpected(c, "a comma or "+string(closing))
-			}
-			_, _ = j.r.Rune()
-			if c, err = j.peekToken(); err != nil {
-				return err
-			}
-			if c == closing {
-				return j.Fault("expected JSON: found %c after a comma: remove the comma", c)
-			}
+		if kind == jsontext.KindEndObject || kind == jsontext.KindEndArray {
+			return j.bracket() // It fails for the wrong one.
 		}
 		if err := element(); err != nil {
 			return err
 		}
 	}
-	j.depth--
-	_, err = j.r.Rune()
-	return err
 }
 
-// numbers matches a JSON number.
-var numbers = regexp.MustCompile(`^-?(0|[1-9][0-9]*)(\.[0-9]+)?([eE][-+]?[0-9]+)?$`)
+// Text consumes a string. The result is valid until the next call.
+func (j *JSON) Text() ([]byte, error) { return j.quoted("text in double quotes") }
+
+func (j *JSON) quoted(described string) ([]byte, error) {
+	if err := j.expect(jsontext.KindString, described); err != nil {
+		return nil, err
+	}
+	v, err := j.scalar()
+	if err != nil {
+		return nil, err
+	}
+	j.text, _ = jsontext.AppendUnquote(j.text[:0], v) // The decoder has checked it.
+	if len(j.text) > j.in.maxText {
+		return nil, j.Fault("%w", j.in.textTooLong())
+	}
+	return j.text, nil
+}
 
 // Word consumes a number, true, false or null, and returns it as written.
 func (j *JSON) Word() (string, error) {
-	if _, err := j.peekToken(); err != nil {
+	kind, err := j.Kind()
+	if err != nil {
 		return "", err
 	}
-	var word strings.Builder
-	ended := false
-	for word.Len() < maxWord {
-		c, err := j.r.Peek()
-		ended = err == io.EOF
-		if ended || (err == nil && !strings.ContainsRune("+-.", c) && !letterOrDigit(c)) {
-			break
-		}
-		if err != nil {
-			return "", err
-		}
-		_, _ = j.r.Rune()
-		word.WriteRune(c)
+	if kind != Number && kind != Bool && kind != Null {
+		return "", j.unexpected("a number, true, false or null")
 	}
-	s := word.String()
-	switch {
-	case s == "true", s == "false", s == "null", numbers.MatchString(s):
-		return s, nil
-	case ended && (strings.HasPrefix("true", s) || strings.HasPrefix("false", s) || strings.HasPrefix("null", s) ||
-		numbers.MatchString(s+"0")):
-		return "", j.Fault("%w", ErrEnd)
+	v, err := j.scalar()
+	if len(v) > maxWord {
+		return "", j.Fault("expected a number of at most %d characters, found more", maxWord)
 	}
-	return "", j.Fault("expected JSON: found %s, expected text in double quotes, a number, true, false or null", s)
+	return string(v), err
 }
 
-func letterOrDigit(c rune) bool {
-	return (c >= '0' && c <= '9') || (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || c == '_'
-}
-
-// Skip consumes the next value, whatever its type.
+// Skip consumes the next value, whatever its type. The limits apply to it too.
 func (j *JSON) Skip() error {
 	kind, err := j.Kind()
 	if err != nil {
@@ -240,12 +224,11 @@ func (j *JSON) Skip() error {
 
 // End checks that only white space remains.
 func (j *JSON) End() error {
-	c, err := j.peekToken()
-	switch {
-	case errors.Is(err, ErrEnd) && j.r.err == io.EOF:
-		return nil
-	case err != nil:
-		return err
+	j.decoder.PeekKind() // It reads up to the first character that is no white space.
+	j.in.consume(len(j.in.ahead) - len(bytes.TrimLeft(j.in.ahead, whiteSpace)))
+	if len(j.in.ahead) > 0 {
+		c, _ := utf8.DecodeRune(j.in.ahead)
+		return &Error{j.in.at.Place, fmt.Errorf("expected nothing after the closing brace, found %s", shown(c))}
 	}
-	return j.Fault("expected nothing after the closing brace, found %s", shown(c))
+	return j.in.err
 }

@@ -134,35 +134,39 @@ func TestJSON(t *testing.T) {
 		"ü\n𝄞": "\"\\/☃\x7f",
 	}, v)
 	for in, want := range map[string]string{
-		"{\n\"a\": 1,\n}":                "line 3: expected JSON: found } after a comma: remove the comma (column 1, byte 11)",
-		"{\n\"a\": 1 // one\n}":          "line 2: expected JSON: found /: JSON has no comments; remove it (column 8, byte 10)",
-		"{“a”: 1}":                       "found “ LEFT DOUBLE QUOTATION MARK (U+201C): write \" (column 2, byte 2)",
-		"{\"a\":\u00a01}":                "found NO-BREAK SPACE (U+00A0): write a plain space (column 6, byte 6)",
-		"{\"a\": –1}":                    "found – EN DASH (U+2013): write -",
-		"{'a': 1}":                       "strings and names need double quotes",
-		"{\"a\": 1 \"b\": 2}":            `found ", expected a comma or }`,
-		"{\"a\" 1}":                      "found 1, expected a colon after the name",
-		"{a: 1}":                         "found a, expected a name in double quotes",
-		"{\"a\": 1, \"a\": 2}":           `the key "a" occurs twice, first in line 1`,
-		"[1 2]":                          "found 2, expected a comma or ]",
-		"[True]":                         "found True, expected text in double quotes, a number, true, false or null",
-		"[NaN]":                          "found NaN",
-		"[01]":                           "found 01",
-		"[.5]":                           "found .5",
-		"[1.]":                           "found 1.",
-		"[\"C:\\data\"]":                 `found \d, which is not a valid escape: a backslash itself is written \\`,
-		"[\"\\ud834\"]":                  "is half a character, and the other half is missing",
-		"[\"\\ud834\\u0041\"]":           "is half a character, and the other half is missing",
-		"[\"\\u00g0\"]":                  "expected four hexadecimal digits",
-		"[\"a\n\"]":                      `found LINE FEED (U+000A) within the text that begins in line 1: write \n, or end the text with "`,
-		"[\"a\tb\"]":                     `write \t`,
-		"[\"a\x00\x00":                   "a file that was cut off by a crash or a full disk",
-		"[1,\x00\x00":                    "a file that was cut off by a crash or a full disk",
-		"[\"a\xfc\"]":                    "the byte 0xfc is not valid UTF-8",
-		"[\"" + strings.Repeat("x", 101): "expected text of at most 100 bytes",
-		strings.Repeat("[", 101):         "more than 100 deep",
-		"[] []":                          "expected nothing after the closing brace, found [",
-		"[]\x00":                         "found NUL",
+		"{\n\"a\": 1,\n}":                       "line 3: expected JSON: found } after a comma: remove the comma (column 1, byte 11)",
+		"{\n\"a\": 1 // one\n}":                 "line 2: expected JSON: found /: JSON has no comments; remove it (column 8, byte 10)",
+		"{“a”: 1}":                              "found “ LEFT DOUBLE QUOTATION MARK (U+201C): write \" (column 2, byte 2)",
+		"{\"a\":\u00a01}":                       "found NO-BREAK SPACE (U+00A0): write a plain space (column 6, byte 6)",
+		"{\"a\": –1}":                           "found – EN DASH (U+2013): write -",
+		"{'a': 1}":                              "strings and names need double quotes",
+		"{\"a\": 1 \"b\": 2}":                   `after object value (expecting ',' or '}') (column 9, byte 9)`,
+		"{\"a\" 1}":                             "after object name (expecting ':') (column 6, byte 6)",
+		"{a: 1}":                                "names need double quotes (column 2, byte 2)",
+		"{\"a\": 1, \"a\": 2}":                  `the key "a" occurs twice (column 10, byte 10)`,
+		"[1 2]":                                 "'2' after array element (expecting ',' or ']') (column 4, byte 4)",
+		"[True]":                                "'T' at start of value: strings and names need double quotes",
+		"[NaN]":                                 "'N' at start of value",
+		"[01]":                                  "'1' after array element",
+		"[.5]":                                  "'.' at start of value",
+		"[1.]":                                  "in number (expecting digit)",
+		"[\"C:\\data\"]":                        "invalid escape sequence `\\d` in string: a backslash itself is written \\\\",
+		"[\"\\ud834\"]":                         "is half a character, and the other half is missing",
+		"[\"\\ud834\\u0041\"]":                  "is half a character, and the other half is missing",
+		"[\"\\u00g0\"]":                         "invalid escape sequence `\\u00g0`",
+		"[\"a\n\"]":                             `found LINE FEED (U+000A) within text: write \n, or end the text with "`,
+		"[\"a\tb\"]":                            `write \t`,
+		"[\"a\x00\x00":                          "a file that was cut off by a crash or a full disk",
+		"[1,\x00\x00":                           "a file that was cut off by a crash or a full disk",
+		"[\"a\xfc\"]":                           "the byte 0xfc is not valid UTF-8",
+		"[\"" + strings.Repeat("x", 101) + `"]`: "expected text of at most 100 bytes",
+		strings.Repeat("[", 101):                "more than 100 deep",
+		"[" + strings.Repeat("1", 101):          "expected a number of at most 100 characters",
+		"[1}":                                   "'}' after array element",
+		"{1: 1}":                                "found 1, expected a name in double quotes",
+		"{\"ü\":\r\n\r x}":                      "line 3: expected JSON: invalid character 'x'",
+		"[] []":                                 "expected nothing after the closing brace, found [",
+		"[]\x00":                                "found NUL",
 	} {
 		_, err := readJSON(in)
 		require.ErrorContains(t, err, want, in)
@@ -172,6 +176,47 @@ func TestJSON(t *testing.T) {
 		_, err := readJSON(whole[:n])
 		require.ErrorIs(t, err, text.ErrEnd, whole[:n])
 	}
+}
+
+// endless repeats a byte.
+type endless byte
+
+func (b endless) Read(p []byte) (int, error) {
+	for i := range p {
+		p[i] = byte(b)
+	}
+	return len(p), nil
+}
+
+func TestJSONRefusesAnEndlessToken(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		head string
+		rest endless
+		want string
+	}{
+		{"[\n \"", 'x', "line 2: expected text of at most 100 bytes, found more (column 2, byte 4)"},
+		{`["`, '\\', "expected text of at most 100 bytes"},
+		{"[1", '0', "bytes of white space or digits"},
+		{"[", ' ', "bytes of white space or digits"},
+		{"[]", '\n', "bytes of white space or digits"},
+	} {
+		j := text.NewJSON(text.NewReader(io.MultiReader(strings.NewReader(c.head), c.rest)), 100)
+		err := j.Skip()
+		if err == nil {
+			err = j.End()
+		}
+		require.ErrorContains(t, err, c.want, c.head)
+	}
+}
+
+func TestJSONLimitsTextAndNotItsEscapes(t *testing.T) {
+	t.Parallel()
+	const most = 1 << 20
+	j := text.NewJSON(text.NewReader(strings.NewReader(`"`+strings.Repeat(`\u0001`, most)+`"`)), most)
+	s, err := j.Text()
+	require.NoError(t, err)
+	require.Len(t, s, most)
 }
 
 // FuzzJSON: what is taken is what encoding/json takes, and means the same.
