@@ -9,7 +9,7 @@ import (
 )
 
 // ReportJobs adds jobs that have ended to the metrics of a node. Package stream calls it; see [model.DB]. It needs the
-// right to write the consumer's keys, and fails with ErrUnsupported on a node of release 0.11.
+// right to write the consumer's keys.
 func (c *Client) ReportJobs(ctx context.Context, report model.JobReport) error {
 	if err := kvop.ValidateJobs(report); err != nil {
 		return err

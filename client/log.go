@@ -71,8 +71,7 @@ const entryOverhead = 72
 // AppendBatch appends consecutive entries in one request, and returns the index and position of
 // each entry. A batch has at most 32,768 entries. Their total size is limited to MaxRequestBytes, counting 72 bytes
 // of overhead per entry. The batch is not atomic: after ErrUncertain, the log may contain only the first
-// entries of the batch. If the node's release is too old for batches, the client sends the entries
-// one at a time, so other entries can appear between them.
+// entries of the batch.
 func (l *Log) AppendBatch(ctx context.Context, bodies [][]byte, opts AppendOptions) ([]model.Appended, error) {
 	if len(bodies) == 0 || len(bodies) > maxBatchEntries {
 		return nil, &InvalidError{

@@ -129,8 +129,7 @@ func (c *Client) ChangeMembers(ctx context.Context, group string, changes []Memb
 
 // CheckMemberChanges is a dry run of [Client.ChangeMembers]. If ChangeMembers would refuse the
 // changes now, CheckMemberChanges returns the same error. It changes nothing, so a caller can check
-// several groups before changing any of them. CheckMemberChanges fails with ErrUnsupported if the
-// leader's release is too old to support this check.
+// several groups before changing any of them.
 func (c *Client) CheckMemberChanges(ctx context.Context, group string, changes []MemberChange) error {
 	return c.do(ctx, newRequest(group, rpc.VerbCheckChange, changeArgs(changes), &rpc.Empty{}))
 }

@@ -40,7 +40,7 @@ func (s *Source) snapshot(ctx context.Context, group string, kind rpc.ExportKind
 	var stream *rpc.Stream
 	var part rpc.ExportPart
 	err := s.withProvider(ctx, group, func(conn *rpc.Conn) (err error) {
-		stream, part, err = s.request(ctx, conn, group, &rpc.ExportArgs{Kind: kind, Progress: true})
+		stream, part, err = s.request(ctx, conn, group, &rpc.ExportArgs{Kind: kind})
 		return err
 	})
 	if err != nil {

@@ -96,8 +96,7 @@ func (a Ack) String() string {
 
 // AppendOptions configure an append.
 type AppendOptions struct {
-	// Ack is the acknowledgement level. If the node's release is too old to support this option,
-	// the node uses AckQuorum. [Appended.Ack] reports the level that was reached.
+	// Ack is the acknowledgement level. [Appended.Ack] reports the level that was reached.
 	Ack Ack
 }
 

@@ -89,10 +89,10 @@ func describeRestore(args *rpc.RestoreGroupArgs) string {
 
 // restoreGroup sends the progress of a restore, and then its group.
 func restoreGroup(ctx context.Context, host *kv.Host, call *rpc.Call, args *rpc.RestoreGroupArgs) error {
-	oldCopy := args.Verb() == rpc.VerbCopyGroup && call.Verb == rpc.VerbRestoreGroup // from a client of release 0.11
-	if args.Verb() != call.Verb && !oldCopy {
-		// The audit log would name another operation, or none.
-		return rpc.BadRequest("verb", "expected %q for these arguments, found %q", args.Verb(), call.Verb)
+	if args.Verb() != call.Verb {
+		// The audit log would name another operation, or none. A client of release 0.11 sends a copy like this.
+		return rpc.BadRequest("verb", "expected %q for these arguments, found %q: "+
+			"upgrade the ledgerkv command, or rebuild the program with release 0.12 or later", args.Verb(), call.Verb)
 	}
 	reporting := fault.WithProgress(ctx, func(p *fault.Progress) {
 		// A slow client misses a report, and does not hold up the restore.

@@ -166,9 +166,8 @@ func (m *merger) addSilent(a *Answer) {
 		p.Next = "give it a client port, or read its problems in its log"
 	case a.Denied:
 		p.Severity = model.SeverityWarning
-		p.Cause = "is running, but shows its status only to users: it runs an older release, " +
-			"or has yet to connect to this node"
-		p.Next = "upgrade it, or run ledgerkv status"
+		p.Cause = "is running, but shows its status only to users: it has yet to connect to this node"
+		p.Next = "run ledgerkv status"
 	case m.running[name] != nil && a.Status.ID == "":
 		return // This is an outdated address.
 	}

@@ -104,7 +104,8 @@ type AccessResult struct {
 	Version uint64
 	Records []AccessRecord
 	Uses    []QuotaUse
-	// Newer continues Records. Only a node of release 0.11 fills it.
+	// Newer continues Records. Only a node of release 0.11 fills it. A client can't tell such a node from a later
+	// one, and would otherwise leave its passwords out of a backup.
 	Newer []AccessRecord
 }
 

@@ -153,7 +153,7 @@ func (c *Conn) handshake(reader *wire.Reader) error {
 	}
 	h := hello{
 		MinProtocol: Protocol, MaxProtocol: Protocol, Cluster: c.opts.Cluster, Agent: c.opts.Agent,
-		Token: c.opts.Token, ChecksLineage: c.opts.ChecksLineage, KnowsCompactTables: true, Node: c.opts.Node,
+		Token: c.opts.Token, ChecksLineage: c.opts.ChecksLineage, Node: c.opts.Node,
 		OnlyStatus: c.opts.OnlyStatus,
 	}
 	h.Process = ThisProcess()

@@ -23,8 +23,6 @@ type ExportArgs struct {
 	AfterIndex, AfterTerm uint64
 	MaxBytes              uint32
 	Unconfirmed           bool
-	// Progress is set for a snapshot. Without it, a node of release 0.11 sends no parts with Waiting.
-	Progress bool
 }
 
 // ExportPart has a header, or a piece of a chunk. Partial means that the chunk continues in the next
@@ -93,7 +91,6 @@ func (a *ExportArgs) fields(c *codec) {
 	number(c, &a.AfterTerm)
 	number(c, &a.MaxBytes)
 	c.bool(&a.Unconfirmed)
-	c.bool(&a.Progress)
 }
 
 func (p *ExportPart) fields(c *codec) {

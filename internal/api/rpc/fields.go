@@ -12,7 +12,7 @@ func (h *hello) fields(c *codec) {
 	c.string(&h.Token)
 	c.message(&h.Process)
 	c.bool(&h.ChecksLineage)
-	c.bool(&h.KnowsCompactTables)
+	c.bool(&h.Unused)
 	c.string(&h.Node)
 	c.bool(&h.OnlyStatus)
 }

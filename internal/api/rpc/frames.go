@@ -44,8 +44,8 @@ type hello struct {
 	Process Process
 	// ChecksLineage is ConnOptions.ChecksLineage.
 	ChecksLineage bool
-	// KnowsCompactTables is always set. Without it, a node of release 0.11 refuses writes to compact tables.
-	KnowsCompactTables bool
+	// Unused keeps the place of a field that release 0.12 sets, and that no node reads.
+	Unused bool
 	// Node is ConnOptions.Node.
 	Node string
 	// OnlyStatus is ConnOptions.OnlyStatus.
@@ -53,7 +53,7 @@ type hello struct {
 }
 
 // minHelloFields is the length of a hello of release 0.11, which added OnlyStatus. Earlier clients have the same
-// protocol version, but they send fewer fields.
+// protocol version, but they send fewer fields. Release 0.12 sends the same hello as 0.11, so that can't be refused.
 const minHelloFields = 10
 
 // receivedHello is a hello, and the number of fields that the client has sent.
@@ -128,7 +128,7 @@ func answerHello(h receivedHello, cluster, node string) Welcome {
 	case h.length < minHelloFields:
 		// Its tables, workers, undo and restore could damage what later releases write.
 		w.Refused = "this client is older than release 0.11: upgrade the ledgerkv command, " +
-			"or rebuild the program with release 0.11 or later; see docs/operations/upgrading.md"
+			"or rebuild the program with release 0.12 or later; see docs/operations/upgrading.md"
 	}
 	return w
 }

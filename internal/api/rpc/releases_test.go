@@ -11,7 +11,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/base/wire"
 )
 
-// helloFields are those that release 0.11 sends. Release 0.10 lacks the last.
+// helloFields are those that releases 0.11 and 0.12 send. Release 0.10 lacks the last.
 var helloFields = []any{1, 1, "", "", "", nil, false, true, "", false}
 
 func plainHello(t testing.TB) []byte { return msgpackOf(t, helloFields) }
@@ -33,7 +33,7 @@ func TestAClientBeforeRelease011IsRefusedWithTheUpgradeStep(t *testing.T) {
 		return welcome[3]
 	}
 	for length := 2; length < len(helloFields); length++ {
-		require.Contains(t, refusalOf(helloFields[:length]), "rebuild the program with release 0.11 or later")
+		require.Contains(t, refusalOf(helloFields[:length]), "rebuild the program with release 0.12 or later")
 	}
 	require.Empty(t, refusalOf(helloFields))
 }

@@ -13,7 +13,8 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
-// unreportedScanTime is how long the mere answers of a node that is too old to report its progress count as progress.
+// unreportedScanTime is how long the mere answers of a node count as progress while it reports no scan. Of two equal
+// requests, a node reports only the first.
 const unreportedScanTime = 10 * time.Minute
 
 // watchedHasher is a hasher that reports the progress of the nodes' scans.

@@ -139,8 +139,7 @@ type Config struct {
 	// Shows [whole keys](../operations/logging.md#keys) in the log and the audit log. Default: only their prefixes.
 	LogFullKeys bool `json:"log_full_keys,omitempty"`
 
-	// Insecure comes only from the flag or its variable. In the file, it would outlive the move to a secret, and
-	// release 0.11 would refuse it.
+	// Insecure comes only from the flag or its variable. In the file, it would outlive the move to a secret.
 	Insecure bool `json:"-"`
 }
 

@@ -41,7 +41,7 @@ const zoneVariable = "LEDGERKV_SERVER_ZONE"
 // restartsInPlaceVariable is how the chart passes --restarts-in-place.
 const restartsInPlaceVariable = "LEDGERKV_SERVER_RESTARTS_IN_PLACE"
 
-// InsecureVariable is for a deployment that also runs release 0.11, which refuses the flag.
+// InsecureVariable has the effect of the flag --insecure.
 const InsecureVariable = "LEDGERKV_INSECURE"
 
 // boolValue is a flag that is true, false or unset. If it is unset, the file's setting applies.

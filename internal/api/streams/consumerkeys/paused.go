@@ -2,10 +2,8 @@ package consumerkeys
 
 import (
 	"context"
-	"errors"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/scan/paging"
-	"github.com/ledgerkv/ledgerkv/internal/api/session/once"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -17,14 +15,10 @@ const StorePausedKey = Prefix + "%paused"
 // AfterStorePausedKey ends the range that has only StorePausedKey.
 const AfterStorePausedKey = StorePausedKey + "\x00"
 
-// StorePaused reports whether a store has StorePausedKey, and the revision at which that was so.
+// StorePaused reports whether a store has StorePausedKey, and the revision at which that was so. Whoever may read
+// anything in the store may read that key.
 func StorePaused(ctx context.Context, store paging.Store) (paused bool, at model.Revision, _ error) {
 	read, err := readPause(ctx, store)
-	if errors.Is(err, once.ErrDenied) {
-		// Whoever may read anything in the store may read this key, except at a node of release 0.11. That release
-		// pauses no store, and a consumer's documented rights must be enough for it.
-		return false, 0, nil
-	}
 	return len(read.Items) > 0, read.Revision, err
 }
 

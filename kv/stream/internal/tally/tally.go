@@ -26,7 +26,7 @@ const (
 	// sendTimeout limits a report, and closeTimeout all that are left at Close.
 	sendTimeout  = 10 * time.Second
 	closeTimeout = 250 * time.Millisecond
-	// failurePause follows a report that has failed. A node of release 0.11 refuses each, and may log that.
+	// failurePause follows a report that has failed. A node that refuses one may refuse and log each.
 	failurePause = 15 * time.Second
 )
 
