@@ -130,7 +130,7 @@ step_upgrade() {
 	need_history || return 0
 	local orders=$PWD/cmd/ledgerkv/testdata/orders
 	local tests='TestAClusterIsClosed|TestAnOpenCluster|TestRollingUpgrade|TestRollback$'
-	tests+='|TestProgramsShareATable|TestCommandsMatchTheRelease'
+	tests+='|TestProgramsShareATable|TestCommandsMatchTheRelease|TestOldFormats'
 	go build -ldflags=-s -o "$tmp/orders" "$orders"/*.go
 	build_released "$last_release" orders "$orders"/*.go
 	build_released "$last_release" ledgerkv ./cmd/ledgerkv
@@ -140,10 +140,7 @@ step_upgrade() {
 	build_released "$last_release" worker "$worker/main.go"
 	go build -ldflags=-s -o "$tmp/worker" "$worker"/*.go
 	upgrade_test TestWorkersShareAConsumer -released-worker "$tmp/worker-$last_release" -worker "$tmp/worker"
-	say "beside 0.11, the last release that leaves old entry formats as they are, this build raises them"
-	build_released b0cc290 ledgerkv ./cmd/ledgerkv
-	upgrade_test TestOldFormats -released "$tmp/ledgerkv-b0cc290"
-	local release older=("${releases[@]:0:10}") # up to 0.10, whose peer protocol is refused
+	local release older=("${releases[@]:0:11}") # up to 0.11, whose peer protocol is refused
 	[ -n "$long" ] || older=("${older[${#older[@]} - 1]}")
 	for release in "${older[@]}"; do
 		say "a cluster of $release is upgraded with all its nodes stopped"

@@ -3,10 +3,7 @@
 package main
 
 import (
-	"context"
 	"encoding/json"
-	"errors"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -14,85 +11,39 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
-	"github.com/ledgerkv/ledgerkv/kv"
 )
 
-// TestOldFormatsUpgradeAndRollBack runs release 0.11 on data in a low entry format. Under load, it replaces one node at
-// a time with this program, and then with the release again. No call fails, and nothing is lost.
-func TestOldFormatsUpgradeAndRollBack(t *testing.T) {
+// TestOldFormatsAreRaisedAndRollBack starts this program on data in a low entry format. Under load, it replaces one
+// node at a time with the previous release, and then with this program again. No call fails, and nothing is lost.
+func TestOldFormatsAreRaisedAndRollBack(t *testing.T) {
 	t.Parallel()
 	require.NotEmpty(t, *released, "run this test with .ci/check upgrade")
-	for _, data := range []struct {
-		name   string
-		format uint32
-		// firstLeads makes the first upgraded node raise the format itself. Otherwise it has to ask the release.
-		firstLeads bool
-	}{
-		{"900c330-btree", 1, false},
-		{"900c330-pebble", 1, true},
-		{"c73c0b5-pebble", 4, false},
-		{"5f15072-btree", 7, false},
-	} {
-		t.Run(data.name, func(t *testing.T) {
+	// Their stores have the formats 1, 1, 4 and 7.
+	for _, name := range []string{"900c330-btree", "900c330-pebble", "c73c0b5-pebble", "5f15072-btree"} {
+		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			c := startOldFormatCluster(t, data.name)
-			c.admin.good("transfer", "--to", "n3")
-			require.Equal(t, data.format, c.format("kv"), "the release leaves the format as it is")
+			c := startOldFormatCluster(t, name)
+			eventually(t, "the store has the base format", func() bool { return c.format("kv") == datadir.BaseFormat })
 			logFormat := c.format("log")
+			require.Less(t, logFormat, uint32(datadir.BaseFormat), "a plain log is not raised")
 			checkWrites := keepWriting(t, c.client)
 
-			c.replace(1, os.Args[0])
-			if data.firstLeads {
-				c.admin.good("transfer", "--to", "n1")
-			}
-			eventually(t, "the store has the base format", func() bool { return c.format("kv") == datadir.BaseFormat })
-			c.replace(2, os.Args[0])
-			c.replace(3, os.Args[0])
-			c.checkReplicas()
-
-			for node := 1; node <= 3; node++ {
-				c.replace(node, *released)
+			for _, program := range []string{*released, os.Args[0]} {
+				for node := 1; node <= 3; node++ {
+					c.replace(node, program)
+				}
+				c.checkReplicas()
 			}
 			checkWrites()
-			c.checkReplicas()
 			checkReleasedLog(t, c.client)
 			require.Equal(t, logFormat, c.format("log"), "a plain log keeps its format")
 		})
 	}
-}
-
-// TestOldFormatsNameTheMemberThatIsDown upgrades one node while the release leads and the third node is down. That leader
-// can't raise the format, so the upgraded node refuses what needs a higher one, without waiting for the third node.
-func TestOldFormatsNameTheMemberThatIsDown(t *testing.T) {
-	t.Parallel()
-	require.NotEmpty(t, *released, "run this test with .ci/check upgrade")
-	c := startOldFormatCluster(t, "900c330-btree")
-	c.admin.good("transfer", "--to", "n3")
-	c.stopNode(1)
-	c.admin.good("put", "missed", "by n1") // so that only n3 can win an election
-	c.stopNode(2)
-	c.startNode(1, os.Args[0])
-	c.awaitReady(1)
-
-	upgraded := c.clientOf(1)
-	eventually(t, "a lease is refused sooner than a wait for n2 would end", func() bool {
-		began := time.Now()
-		_, err := upgraded.Grant(patient(t), time.Minute)
-		named := errors.Is(err, kv.ErrUnsupported) && strings.Contains(err.Error(), "n2, which is not connected")
-		return named && time.Since(began) < 4*time.Second // That wait takes 5 s.
-	})
-
-	c.startNode(2, *released)
-	eventually(t, "a lease is granted", func() bool {
-		_, err := upgraded.Grant(patient(t), time.Minute)
-		return err == nil
-	})
 }
 
 // oldFormatCluster is a releasedCluster whose nodes change their program.
@@ -114,7 +65,7 @@ func startOldFormatCluster(t *testing.T, name string) *oldFormatCluster {
 	}
 	for node := 1; node <= 3; node++ {
 		c.moveToPorts(nodeName(node), base)
-		c.startNode(node, *released)
+		c.startNode(node, os.Args[0])
 	}
 	for node := 1; node <= 3; node++ {
 		c.awaitReady(node)
@@ -144,21 +95,6 @@ func (c *oldFormatCluster) awaitReady(node int) {
 		_, text := page(c.t, c.address(node, 3), "/readyz")
 		return text == "ok\n"
 	})
-}
-
-// clientOf returns a client that reaches only one node, which therefore forwards its writes.
-func (c *oldFormatCluster) clientOf(node int) *client.Client {
-	only := c.address(node, 1)
-	dial := func(ctx context.Context, address string) (net.Conn, error) {
-		if address != only {
-			return nil, syscall.ECONNREFUSED
-		}
-		return new(net.Dialer).DialContext(ctx, "tcp", address)
-	}
-	opened, err := client.Open(client.Options{Endpoints: []string{only}, Dial: dial})
-	require.NoError(c.t, err)
-	c.t.Cleanup(func() { opened.Close() })
-	return opened
 }
 
 func (c *oldFormatCluster) stopNode(node int) {

@@ -9,12 +9,13 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestAnOlderClusterIsUpgradedByStoppingAllNodes starts with release 0.10 or earlier, given by -released.
+// TestAnOlderClusterIsUpgradedByStoppingAllNodes starts with release 0.11 or earlier, given by -released.
 // A single upgraded node is refused, and both sides name the step. After that step, nothing is missing.
 func TestAnOlderClusterIsUpgradedByStoppingAllNodes(t *testing.T) {
 	t.Parallel()
 	require.NotEmpty(t, *released, "run this test with .ci/check upgrade")
-	const step = "a node runs beside the previous release only; stop all nodes, then upgrade them"
+	const step = "a node runs beside the previous release only; stop all nodes, then upgrade them, " +
+		"or upgrade one release at a time, through 0.12"
 	m := &members{session: session{t: t}, dir: t.TempDir(), base: freeBase(t), program: *released, election: longElection}
 	m.endpoints = m.port(2, 1) + "," + m.port(3, 1)
 	nodes := map[int]*proc{}
@@ -44,7 +45,7 @@ func TestAnOlderClusterIsUpgradedByStoppingAllNodes(t *testing.T) {
 	stop(1)
 	m.program = ""
 	start(1)
-	nodes[1].logged(t, "found 12 to 14: "+step) // It has called an older node.
+	nodes[1].logged(t, "found 13 to 14: "+step) // It has called an older node.
 	nodes[2].logged(t, step)
 	nodes[3].logged(t, step)
 	joiner := m.server(4, m.name(4), "--seeds", m.port(2, 2))

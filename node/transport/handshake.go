@@ -62,10 +62,10 @@ func (r *refusal) Error() string {
 // readReason returns the reason in a peer's refusal, limited in length and safe to log.
 func readReason(head []byte) string {
 	text := strings.ToValidUTF8(string(head[:min(len(head), maxReasonBytes)]), "?")
-	// Releases before 0.11 advise to upgrade just one node, which would cut it off from the others.
+	// Releases before 0.12 advise to upgrade just one node, which would cut it off from the others.
 	versions, advises := strings.CutSuffix(text, "upgrade the older node")
 	if advises && strings.HasPrefix(versions, "expected protocol version ") {
-		text = versions + upgradeStep
+		text = versions + olderNodeStep
 	}
 	return strings.Map(func(r rune) rune {
 		if unicode.IsControl(r) {

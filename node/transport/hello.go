@@ -11,10 +11,14 @@ import (
 // ProtocolVersion is the lowest supported version of the peer protocol, which covers the handshake
 // and the frames after it. It is that of the previous release. A node can announce higher versions in
 // Hello.Protocol.
-const ProtocolVersion = 12
+const ProtocolVersion = 13
 
-// upgradeStep ends the refusal of a node that has no protocol version in common with this one.
-const upgradeStep = "a node runs beside the previous release only; stop all nodes, then upgrade them"
+const (
+	// upgradeStep ends the refusal of a node that has no protocol version in common with this one.
+	upgradeStep = "a node runs beside the previous release only; stop all nodes, then upgrade them"
+	// olderNodeStep takes its place if that node is the older one.
+	olderNodeStep = upgradeStep + ", or upgrade one release at a time, through 0.12"
+)
 
 // Range is a range of protocol or entry format versions, from Min to Max, inclusive.
 type Range struct {
@@ -201,7 +205,8 @@ func decodeHello(b []byte) (h Hello, err error) {
 		}
 	}
 	if h.Protocol.Max < ProtocolVersion {
-		return h, h.validate() // The rest has another layout. This much is enough to tell the node why it is refused.
+		// The rest may have another layout. This much is enough to tell the node why it is refused.
+		return h, h.validate()
 	}
 	if len(b) == 0 || b[0]&^helloNewcomer != 0 {
 		return h, fmt.Errorf("%w: the flags are missing, or of a later version", ErrHello)
@@ -238,7 +243,9 @@ func decodeHello(b []byte) (h Hello, err error) {
 // checkCluster returns an error if two nodes can't talk to each other at all.
 func checkCluster(mine, theirs Hello) error {
 	switch {
-	case theirs.Protocol.Max < ProtocolVersion, !mine.Protocol.overlaps(theirs.Protocol):
+	case theirs.Protocol.Max < ProtocolVersion:
+		return fmt.Errorf("expected protocol version %s, found %s: %s", mine.Protocol, theirs.Protocol, olderNodeStep)
+	case !mine.Protocol.overlaps(theirs.Protocol):
 		return fmt.Errorf("expected protocol version %s, found %s: %s", mine.Protocol, theirs.Protocol, upgradeStep)
 	case mine.Cluster != theirs.Cluster:
 		return fmt.Errorf("expected a node of cluster %q (%x), found %s of cluster %q (%x)",

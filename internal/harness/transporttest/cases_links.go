@@ -98,6 +98,7 @@ func strangers(b *Bench) {
 		{"cluster", func(h *transport.Hello) { h.Cluster[0]++; h.ClusterName = "other" }, "cluster"},
 		{"protocol", func(h *transport.Hello) { h.Protocol = transport.Range{Min: 98, Max: 99} }, "protocol version"},
 		{"release 0.10", func(h *transport.Hello) { h.Protocol = transport.Range{Min: 3, Max: 11} }, "stop all nodes"},
+		{"release 0.11", func(h *transport.Hello) { h.Protocol = transport.Range{Min: 3, Max: 12} }, "stop all nodes"},
 		{"format", func(h *transport.Hello) { h.Format = transport.Range{Min: 7, Max: 9} }, "entry format"},
 	}
 	n1 := b.Start("n1", "cluster", "protocol", "format")

@@ -13,14 +13,12 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/internal/harness/hosttest"
-	"github.com/ledgerkv/ledgerkv/internal/node/bridge"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/access"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
 	"github.com/ledgerkv/ledgerkv/kv/coord"
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
 	"github.com/ledgerkv/ledgerkv/kv/stream"
-	"github.com/ledgerkv/ledgerkv/node/transport"
 )
 
 var charges = stream.New[string]("charges")
@@ -138,46 +136,6 @@ func TestACopyOfAStoreWithAFullQuotaIsPaused(t *testing.T) {
 			_, err = b.Host(0).DB(name).Put(t.Context(), []byte("@consumers/%paused"), nil)
 			require.ErrorIs(t, err, kv.ErrQuota, "a replica of release 0.11 refuses a user's put")
 		}
-	})
-}
-
-// release011 announces the peer protocol of that release.
-type release011 struct {
-	transport.Transport
-	transport.Querier
-}
-
-func (r release011) Start(h transport.Hello, handler transport.Handler) error {
-	h.Protocol.Max = 12
-	return r.Transport.Start(h, handler)
-}
-
-func TestAMixedClusterRefusesOnlyTheRestoresThatItsOlderNodeCannotFollow(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		ctx, storage := t.Context(), archive.Dir(t.TempDir())
-		h := kvtest.NewWith(t, 3, kvtest.Options{Voters: 3, Configure: func(i int, o *kv.HostOptions) {
-			o.Archive.Storage = storage
-			if i == 2 {
-				o.Node.Transport = release011{o.Node.Transport, o.Node.Transport.(transport.Querier)}
-			}
-		}}).Host(0)
-		_, err := h.CreateGroup(ctx, kv.NewGroup{Name: "acme"})
-		require.NoError(t, err)
-		_, err = h.DB("acme").Put(ctx, []byte("a"), nil)
-		require.NoError(t, err)
-		time.Sleep(10 * time.Second)
-		then := time.Now()
-		for _, r := range []kv.GroupRestore{
-			{Name: "copy", From: "acme", Time: then},
-			{Name: "copy", From: "acme", Time: then, DryRun: true},
-			{Name: "acme", Time: then, Replace: true},
-		} {
-			_, err = h.RestoreGroup(ctx, r)
-			require.ErrorContains(t, err, "n3 runs an older release")
-		}
-		_, err = h.RestoreGroup(ctx, kv.GroupRestore{Name: "copy", From: "acme", Time: then, Resume: true})
-		require.NoError(t, err)
-		require.False(t, bridge.Node(h.Node()).Loader.State().Replaced, "release 0.11 could not read the catalog")
 	})
 }
 
