@@ -10,12 +10,10 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/api/session/once"
 	"github.com/ledgerkv/ledgerkv/internal/base/clock"
-	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
 	"github.com/ledgerkv/ledgerkv/kv/internal/leaderwait"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/node/model"
 	"github.com/ledgerkv/ledgerkv/raft"
-	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 
 // RaiseFormat raises the store's entry format. The entry format is a version number that determines
@@ -31,36 +29,17 @@ func (s *Store) RaiseFormat(ctx context.Context, format uint32) error {
 	})
 }
 
-// commitInBaseFormat repeats an entry that a lower format has refused. That happens only under a leader of the
-// previous release, which raises the format on request, and only while all members are connected. It doesn't wait for
-// a missing member, because the entry may open a session that its write can do without.
-func (s *Store) commitInBaseFormat(ctx context.Context, c *call, entry []byte) (statemachine.Result, error) {
-	err := s.raiseFormatWithin(ctx, datadir.BaseFormat, 0)
-	if refused, ok := errors.AsType[*node.FormatRefusedError](err); ok {
-		err = &InvalidError{Field: "format", Problem: refused.Error(), Err: ErrUnsupported}
-	}
-	if err != nil {
-		return statemachine.Result{}, err
-	}
-	return s.commit(ctx, c, entry)
-}
-
 // raiseFormat activates an entry format, unless it is active. A write that needs more than datadir.BaseFormat calls
 // it first, and so does one that a lower format would accept with another meaning.
 func (s *Store) raiseFormat(ctx context.Context, format uint32) error {
-	return s.raiseFormatWithin(ctx, format, connectTimeout)
-}
-
-// raiseFormatWithin waits for missing members no longer than timeout.
-func (s *Store) raiseFormatWithin(ctx context.Context, format uint32, timeout time.Duration) error {
 	if s.group.Format() >= format {
 		return nil
 	}
-	return once.Repeat(ctx, func(ctx context.Context) error { return s.tryRaiseFormat(ctx, format, timeout) })
+	return once.Repeat(ctx, func(ctx context.Context) error { return s.tryRaiseFormat(ctx, format) })
 }
 
 // tryRaiseFormat asks for a format until a leader has taken the request or refused it.
-func (s *Store) tryRaiseFormat(ctx context.Context, format uint32, timeout time.Duration) error {
+func (s *Store) tryRaiseFormat(ctx context.Context, format uint32) error {
 	began := time.Now()
 	for role := (node.RoleState{}); s.group.Format() < format; {
 		_, err := s.group.RaiseFormat(ctx, format)
@@ -72,7 +51,7 @@ func (s *Store) tryRaiseFormat(ctx context.Context, format uint32, timeout time.
 				return err
 			}
 		case ctx.Err() == nil && (errors.Is(err, raft.ErrConfigurationPending) ||
-			(isNotConnected(err) && time.Since(began) < timeout)):
+			(isNotConnected(err) && time.Since(began) < connectTimeout)):
 			_ = clock.Sleep(ctx, formatRetry)
 		default:
 			return err

@@ -1,18 +1,11 @@
 package replica
 
 import (
-	"time"
-
 	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
-	"github.com/ledgerkv/ledgerkv/internal/node/config"
 	"github.com/ledgerkv/ledgerkv/internal/node/request"
 	"github.com/ledgerkv/ledgerkv/ledger"
-	"github.com/ledgerkv/ledgerkv/node/model"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
-
-// formatRequestPause is the least time between two requests of a follower for the base format.
-const formatRequestPause = time.Second
 
 // formatState raises the entry format of a group. Raft loop.
 type formatState struct {
@@ -21,10 +14,6 @@ type formatState struct {
 	core     *raft.Core
 	ledger   *ledger.Ledger
 	proposer *proposer
-
-	// asked is this follower's last request for the base format, or nil. notBefore is when the next may follow.
-	asked     *request.Pending
-	notBefore raft.Monotonic
 }
 
 // baseFormat returns the format that every node supports which can be a member. It is below datadir.BaseFormat only
@@ -44,32 +33,10 @@ func (s *formatState) reachBase() {
 		return
 	}
 	if !s.driver.leads() {
-		s.askLeader()
 		return
 	}
 	// Every present and future member supports the format, so the entry waits neither for absent members nor for a
 	// membership change. Like the term's first entry, it fits into the reserve of a full disk. It is refused only
 	// during a transfer of leadership, as commands are, and the next turn then tries again.
 	s.proposer.propose([]*request.Pending{s.r.Node.newFormatProposal(s.r.Node.baseFormat())})
-}
-
-// askLeader asks a leader of the previous release for the base format. That leader agrees only while all members are
-// connected, so a follower that waited for its first write could find the next node of a rolling upgrade stopped.
-func (s *formatState) askLeader() {
-	n, leader := s.r.Node, s.r.roles.load().Leader
-	protocol := n.Links.AnnouncedProtocol(leader)
-	now := n.Opts.Clock.Monotonic()
-	if protocol == 0 || protocol >= config.BaseFormatProtocol || now < s.notBefore {
-		return
-	}
-	if s.asked != nil {
-		if _, known, _ := s.asked.Poll(); !known {
-			return
-		}
-	}
-	s.notBefore = now.Add(formatRequestPause)
-	s.asked = n.newFormatProposal(n.baseFormat())
-	if err := s.r.calls.send(s.r, leader, s.asked); err != nil {
-		s.asked.Complete(model.Proposed{}, err)
-	}
 }

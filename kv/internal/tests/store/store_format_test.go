@@ -56,8 +56,7 @@ func TestANewerFormatWaitsForAllMembers(t *testing.T) {
 	})
 }
 
-// A leader of the previous release refuses the base format while a member is down. Here it lacks the format instead.
-func TestAFollowerWritesWhileItsLeaderRefusesTheBaseFormat(t *testing.T) {
+func TestAFollowerWritesWhileItsLeaderLacksAFormat(t *testing.T) {
 	t.Parallel()
 	for _, old := range []uint32{1, kvmachine.FormatAccess, kvmachine.FormatRaise} {
 		synctest.Test(t, func(t *testing.T) {
@@ -81,7 +80,6 @@ func TestAFollowerWritesWhileItsLeaderRefusesTheBaseFormat(t *testing.T) {
 			if old < kvmachine.FormatCounts {
 				_, err = follower.Txn(ctx, kv.Do(kv.Add(b("n"), 1)))
 				require.ErrorIs(t, err, kv.ErrUnsupported)
-				require.ErrorContains(t, err, string(c.ID(0)))
 			}
 			require.Equal(t, old, c.Store(0).Group().Format())
 		})
