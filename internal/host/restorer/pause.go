@@ -18,28 +18,17 @@ import (
 
 // This file decides whether a single restored store may run its jobs.
 
-// pausing returns the commands that pause or resume a group which is restored from an archive. It fails if the group
-// has to be paused, and the cluster can't do that.
+// pausing returns the commands that pause or resume a group which is restored from an archive.
 func (l *Loader) pausing(
 	ctx context.Context, r request, from *archive.Catalog, source catalog.Source, floor model.Revision, isStore bool,
 ) ([][]byte, error) {
-	groups := l.Node.Loader
 	switch {
 	case !isStore:
 		return nil, nil
-	case r.Resume && (r.Replace || groups.State().Replaced || l.Node.Timeline() != 0):
-		// The archived store may itself be paused. Other clusters have paused none, and a further command would
-		// needlessly shut out release 0.11.
+	case r.Resume: // The archived store may itself be paused.
 		return [][]byte{kvmachine.AppendDelete(nil, []byte(consumerkeys.StorePausedKey))}, nil
-	case r.Resume:
-		return nil, nil
 	case r.From == r.Name && !l.rehearses(from):
 		return l.pausingAsRestored(ctx, from, source, floor)
-	}
-	// A node of release 0.11 could not load the copy as the others do, and its workers would run the jobs.
-	if err := groups.CheckCommands(); err != nil {
-		return nil, refusal("group", nil, "a copy can't start paused: %v; to let its jobs run at once, "+
-			"give --resume (in Go, Resume)", err)
 	}
 	return [][]byte{pauseStore()}, nil
 }

@@ -19,8 +19,6 @@ const (
 	HighestProtocol = 14
 	// UploadProtocol is the first one whose nodes read catalog format 5.
 	UploadProtocol = 14
-	// ReplaceProtocol is the first one whose nodes read catalog format 4.
-	ReplaceProtocol = 13
 	// TaggedBeatProtocol is the first one whose nodes read KindTaggedBeat.
 	TaggedBeatProtocol = 13
 )

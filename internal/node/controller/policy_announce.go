@@ -115,10 +115,6 @@ func (c *Loop) localState() *catalog.State {
 
 // CheckRelease refuses a node that can't read the catalog. Any goroutine.
 func (c *Loop) CheckRelease(h transport.Hello) error {
-	if h.Protocol.Max < config.ReplaceProtocol && c.localState().Replaced {
-		return fmt.Errorf("the cluster has replaced a group or made a paused copy, which the release of %s does not "+
-			"support: upgrade it", h.Node)
-	}
 	if h.Protocol.Max < config.UploadProtocol && c.localState().Uploaded {
 		return fmt.Errorf("the cluster has restored a store with more ID counters than the release of %s supports: "+
 			"upgrade it", h.Node)

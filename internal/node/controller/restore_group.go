@@ -98,12 +98,6 @@ func (l *GroupLoader) Check(ctx context.Context, name string) error {
 	return c.checkProtocols(s, config.ProtocolVersion)
 }
 
-// CheckCommands returns why a group can't begin with more than one command, or nil.
-func (l *GroupLoader) CheckCommands() error {
-	c := l.node.Catalog
-	return c.checkProtocols(c.State(), config.ReplaceProtocol)
-}
-
 // CheckRestore returns the error with which Create, or the replacement of present if that is not 0, would be refused
 // now. It changes nothing.
 func (l *GroupLoader) CheckRestore(
@@ -133,9 +127,8 @@ func (l *GroupLoader) restoreCommand(
 	s *catalog.State, g model.NewGroup, source catalog.Source, request uint64,
 ) (catalog.Command, error) {
 	c := l.node.Catalog
-	var err error
-	switch present := s.Created(source.Replaces); {
-	case source.Replaces != 0:
+	if source.Replaces != 0 {
+		present := s.Created(source.Replaces)
 		// Otherwise an earlier attempt has succeeded, and this one does nothing.
 		if staged := s.Replacement(source.Replaces); staged == nil || staged.Request != request {
 			if err := l.checkReplace(s, present); err != nil {
@@ -145,12 +138,7 @@ func (l *GroupLoader) restoreCommand(
 		// An operator may have chosen the nodes. On the same ones, no failure stops the new group but spares the old.
 		voters := s.HostingVoters(present)
 		g.Nodes = voters[:min(len(voters), g.Replicas)]
-	case len(source.Before) > 0:
-		err = c.checkProtocols(s, config.ReplaceProtocol)
-	default:
-		err = c.checkProtocols(s, config.ProtocolVersion)
-	}
-	if err != nil {
+	} else if err := c.checkProtocols(s, config.ProtocolVersion); err != nil {
 		return catalog.Command{}, err
 	}
 	command, err := c.createCommand(s, g, request)

@@ -44,7 +44,7 @@ func (l *GroupLoader) checkReplace(s *catalog.State, present *catalog.Group) err
 		return fmt.Errorf(`most of the present group's voters %q are unreachable; start them, or first run `+
 			`"ledgerkv group recover %s"`, present.Members.Voters(), present.Name)
 	}
-	return l.node.Catalog.checkProtocols(s, config.ReplaceProtocol)
+	return l.node.Catalog.checkProtocols(s, config.ProtocolVersion)
 }
 
 func (l *GroupLoader) isUp(id raft.NodeID) bool { return id == l.node.ID() || l.node.Links.IsAlive(id) }
