@@ -19,6 +19,4 @@ const (
 	HighestProtocol = 14
 	// UploadProtocol is the first one whose nodes read catalog format 5.
 	UploadProtocol = 14
-	// TaggedBeatProtocol is the first one whose nodes read KindTaggedBeat.
-	TaggedBeatProtocol = 13
 )

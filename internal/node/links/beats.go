@@ -1,7 +1,6 @@
 package links
 
 import (
-	"github.com/ledgerkv/ledgerkv/internal/node/config"
 	"github.com/ledgerkv/ledgerkv/node/transport"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
@@ -26,10 +25,6 @@ const (
 // sendBeat sends a node heartbeat. A link that is down drops it.
 func (l *link) sendBeat(tag beatTag, news []byte) {
 	frame := transport.Frame{Kind: KindTaggedBeat, Head: append([]byte{byte(tag)}, news...)}
-	// Every peer reads the untagged form, so it also serves a link whose handshake is not recorded yet.
-	if l.peers.AnnouncedProtocol(l.peer) < config.TaggedBeatProtocol {
-		frame = transport.Frame{Kind: transport.KindBeat, Head: untaggedBeat(tag, news)}
-	}
 	_ = l.peers.Transport.Send(l.peer, l.class, []transport.Frame{frame})
 }
 
@@ -55,15 +50,8 @@ func (p *Links) ReceiveBeat(from raft.NodeID, kind uint8, head []byte) {
 	}
 }
 
-// untaggedBeat returns the head of a heartbeat for release 0.11, which tells the news apart by their length.
-func untaggedBeat(tag beatTag, news []byte) []byte {
-	if tag == beatReach { // An empty mark makes it the longest.
-		return append(make([]byte, len(transport.Mark{})), news...)
-	}
-	return news
-}
-
-// parseUntaggedBeat is the inverse of untaggedBeat.
+// parseUntaggedBeat tells the news of a heartbeat without a tag apart by their length. A report follows an empty mark.
+// Release 0.12 sends this form on a link whose handshake it has not recorded yet.
 func parseUntaggedBeat(head []byte) (beatTag, []byte) {
 	const markBytes = len(transport.Mark{})
 	switch size := len(head); {
@@ -88,9 +76,6 @@ func (p *Links) heartbeat(now uint64) {
 	}
 	for _, x := range p.table.Load().order {
 		x.control.heartbeat() // Even if no group goes quiet: AwaitMembers needs followers to hear each other.
-	}
-	if o.QuietAfter < 0 && !p.node.Self.Automatic.Load() {
-		return // Releases up to 0.11 send none with these settings, so their silence says nothing.
 	}
 	timeout := uint64(o.LeaderTimeout / o.TickInterval)
 	for _, x := range p.table.Load().order {

@@ -9,7 +9,6 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/codec"
-	"github.com/ledgerkv/ledgerkv/internal/node/config"
 	"github.com/ledgerkv/ledgerkv/internal/node/nodetest"
 	"github.com/ledgerkv/ledgerkv/node/model"
 	"github.com/ledgerkv/ledgerkv/node/transport"
@@ -27,18 +26,16 @@ func (w *beatWire) Send(_ raft.NodeID, _ transport.Class, frames []transport.Fra
 	return nil
 }
 
-func TestAHeartbeatIsTaggedUnlessThePeerRunsThePreviousRelease(t *testing.T) {
+// Release 0.12 sends heartbeats without a tag until it has recorded a handshake.
+func TestAHeartbeatIsSentWithATagAndAlsoReadWithout(t *testing.T) {
 	mark := nodetest.Mark(model.UUID{2}, 5)
 	clock := binary.LittleEndian.AppendUint64(nil, 77)
 	report := codec.Encode((&reach{misses: []raft.NodeID{"n3"}}).code)
-	for _, protocol := range []uint32{config.ProtocolVersion, config.TaggedBeatProtocol} {
-		t.Run(fmt.Sprint("protocol ", protocol), func(t *testing.T) {
+	for _, tagged := range []bool{true, false} {
+		t.Run(fmt.Sprint("tagged ", tagged), func(t *testing.T) {
 			p := newFixture(t)
 			w := &beatWire{}
 			p.Transport = w
-			hello := nodetest.Hello("n2", 2)
-			hello.Protocol.Max = protocol
-			p.node.Roster.LinkUp(hello)
 			peer := p.find("n2")
 			for tag, c := range map[beatTag]struct{ news, untagged []byte }{
 				beatEmpty: {},
@@ -47,13 +44,13 @@ func TestAHeartbeatIsTaggedUnlessThePeerRunsThePreviousRelease(t *testing.T) {
 				beatSpace: {[]byte{2}, []byte{2}},
 				beatReach: {report, append(make([]byte, 40), report...)},
 			} {
-				want := transport.Frame{Kind: 10, Head: append([]byte{byte(tag)}, c.news...)}
-				if protocol == config.ProtocolVersion {
-					want = transport.Frame{Kind: 3, Head: c.untagged}
-				}
 				peer.control.sendBeat(tag, c.news)
-				require.Equal(t, want, w.last)
-				p.ReceiveBeat("n2", w.last.Kind, w.last.Head)
+				require.Equal(t, transport.Frame{Kind: 10, Head: append([]byte{byte(tag)}, c.news...)}, w.last)
+				if tagged {
+					p.ReceiveBeat("n2", w.last.Kind, w.last.Head)
+				} else {
+					p.ReceiveBeat("n2", 3, c.untagged)
+				}
 			}
 			require.Equal(t, mark, p.MarkOf("n2"))
 			require.EqualValues(t, 77, peer.control.clock.received.Load().wall)
@@ -119,4 +116,12 @@ func TestASilentPeerIsReportedOnceEachTimeItDies(t *testing.T) {
 	require.False(t, f.Dead("n3"))
 	hearOnly("n2")
 	require.Equal(t, []string{"died n3", "died n3"}, f.events.heard)
+}
+
+func TestASilentPeerDiesAlsoIfNoGroupGoesQuiet(t *testing.T) {
+	f := newFixture(t)
+	f.node.Opts.QuietAfter = -1
+	f.pass(2*f.node.Opts.LeaderTimeout, func() { f.NoteContact("n2") })
+	require.True(t, f.Dead("n3"))
+	require.False(t, f.Dead("n2"))
 }
