@@ -84,11 +84,11 @@ func (d Drain) checkStop(ctx context.Context, g *replica.Group) error {
 	ctx, cancel := context.WithTimeout(ctx, drainCheckTimeouts*max(d.ElectionTimeout, time.Second))
 	defer cancel()
 	err := g.CheckMemberChanges(ctx, []raft.MemberChange{{Kind: raft.StopMember, ID: d.Node.ID()}})
-	older := errors.As(err, new(*raft.ChangeError)) || errors.Is(err, node.ErrNotLeader)
-	if !older || ctx.Err() != nil {
+	if !errors.As(err, new(*raft.ChangeError)) || ctx.Err() != nil {
 		return err
 	}
-	// The leader's release lacks the check, so this node's connections have to do.
+	// A leader refuses every check if it has never met a member whose directory the configuration lacks.
+	// This node's connections have to do then.
 	for _, voters := range [][]node.NodeID{members.Voters(), members.Outgoing()} {
 		connected := slices.DeleteFunc(d.Node.Peers(), func(p node.PeerState) bool {
 			return !p.Connected || !p.Heard || !slices.Contains(voters, p.ID)
