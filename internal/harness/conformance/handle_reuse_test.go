@@ -35,7 +35,7 @@ type groupOwner interface {
 	DropGroup(ctx context.Context, name string) error
 }
 
-// hastyOwner creates a group without waiting for the former one's nodes, as a store's own restore and release 0.11 do.
+// hastyOwner creates a group without waiting for the former one's nodes, as a store's own restore does.
 type hastyOwner struct{ *kv.Host }
 
 func (o hastyOwner) CreateGroup(ctx context.Context, g kv.NewGroup) (kv.GroupInfo, error) {

@@ -15,7 +15,7 @@ import (
 // This file keeps a name from passing to other data while a node may still serve the former group under it
 // (docs/internals/adr/0022). A node that is cut off can't tell a drop from an outage, in which Local reads must work.
 //
-// The caller enforces the rule, not the catalog's machine, whose replicas must decide as those of release 0.11 do.
+// The caller enforces the rule, not the catalog's machine, whose replicas must decide as those of release 0.12 do.
 
 // maxFormerWait limits a wait for former nodes if its context has no deadline. It outlasts a node's restart, and the
 // time after which automatic membership forgets a silent one.

@@ -46,7 +46,7 @@ func createOn(c *clustertest.Seeded, name string, nodes ...raft.NodeID) model.Cl
 	return g
 }
 
-// createAgain creates a group without waiting for the former one's nodes, as a group's own restore and release 0.11 do.
+// createAgain creates a group without waiting for the former one's nodes, as a group's own restore does.
 func createAgain(c *clustertest.Seeded, by raft.NodeID, spec model.NewGroup) model.ClusterGroup {
 	pending, err := c.Nodes[by].Harness().CreateGroup(spec)
 	require.NoError(c.T, err)

@@ -13,7 +13,7 @@ import (
 // random token. It travels like the log, on a connection that this node has dialed, so a caller can't ask for one.
 
 const (
-	// KindPass is the kind of frame whose head is a pass. Releases up to 0.11 ignore it.
+	// KindPass is the kind of frame whose head is a pass.
 	KindPass uint8 = 9
 	// maxPassBytes bounds a pass that a peer sends.
 	maxPassBytes = 64

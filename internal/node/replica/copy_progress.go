@@ -14,7 +14,7 @@ import (
 // is, and those decide what counts as progress (package controller).
 
 const (
-	// kindCopyProgress is the kind of frame that carries a CopyReport. Releases up to 0.11 ignore it.
+	// kindCopyProgress is the kind of frame that carries a CopyReport.
 	kindCopyProgress uint8 = 8
 	// stepCatchingUp follows the steps of a snapshot, if one was needed. Its amounts are indexes of the log.
 	stepCatchingUp = stepLoading + 1

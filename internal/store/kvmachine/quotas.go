@@ -269,8 +269,8 @@ func (s *applier) refuseQuota(ops ...model.Op) (refusal, err error) {
 }
 
 // pausesStore reports whether ops are the put with which a copy begins. A full quota must not let the copy run the
-// jobs of its source. Only the first write after a raise counts: release 0.11 refuses a user's put of that key, and
-// all replicas must decide alike.
+// jobs of its source. Only the first write after a raise counts: a user's put of that key is refused, also in the logs
+// of earlier releases, and every replay must decide alike.
 func (s *applier) pausesStore(ops []model.Op) bool {
 	gaps := Gaps(s.machine)
 	switch {

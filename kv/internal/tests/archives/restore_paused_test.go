@@ -134,7 +134,7 @@ func TestACopyOfAStoreWithAFullQuotaIsPaused(t *testing.T) {
 		b.resume(b.Host(0).DB("copy"))
 		for _, name := range []string{"acme", "copy"} {
 			_, err = b.Host(0).DB(name).Put(t.Context(), []byte("@consumers/%paused"), nil)
-			require.ErrorIs(t, err, kv.ErrQuota, "a replica of release 0.11 refuses a user's put")
+			require.ErrorIs(t, err, kv.ErrQuota, "a user's put is not exempt")
 		}
 	})
 }
