@@ -64,8 +64,9 @@ type parsedExtras struct {
 // complete. It fills in extras, whose checksums the caller has to check.
 func read(in io.Reader, visit func(readItem) error, extras *parsedExtras) error {
 	whole, sum := newSealed(in), newTextSum()
-	j := text.NewJSON(text.NewReader(whole), maxText)
-	j.Tee(sum)
+	r := text.NewReader(whole)
+	r.Tee(sum)
+	j := text.NewJSON(r, maxText)
 	kind, err := j.Kind()
 	if err == nil && kind != text.Object {
 		err = j.Fault("found %s", kind)
@@ -83,6 +84,7 @@ func read(in io.Reader, visit func(readItem) error, extras *parsedExtras) error 
 					return visit(item)
 				})
 			case checksumMember:
+				r.FlushTee()
 				extras.checksums.computed = sum.String()
 			}
 			return extras.take(j, name)

@@ -5,6 +5,7 @@ import (
 	"encoding/json/jsontext"
 	"fmt"
 	"io"
+	"slices"
 	"unicode/utf8"
 )
 
@@ -27,26 +28,23 @@ const (
 	maxWord  = 100
 )
 
-// JSON reads one JSON value piece by piece, with package jsontext. That rejects duplicate names and
-// unpaired surrogates. JSON adds limits, and errors with lines and columns. It returns numbers as they
-// are written, so the caller checks their range. After an error it is unusable. It is not safe for
+// JSON reads one JSON value piece by piece. Package jsontext checks the grammar and decodes escapes. JSON adds
+// limits, and errors with lines and columns. It rejects duplicate names and unpaired surrogates. It returns numbers
+// as they are written, so the caller checks their range. After an error it is unusable. It is not safe for
 // concurrent use.
 type JSON struct {
 	in      *jsonInput
 	decoder *jsontext.Decoder
 	// start is the position of the most recent value or name.
 	start Place
-	text  []byte
 }
 
-// NewJSON reads JSON from r, which it reads ahead. Strings may have at most maxText bytes.
+// NewJSON reads JSON from r. Strings may have at most maxText bytes.
 func NewJSON(r *Reader, maxText int) *JSON {
-	in := &jsonInput{r: r, at: r.at, maxText: maxText, tee: io.Discard}
-	return &JSON{in: in, decoder: jsontext.NewDecoder(in)}
+	in := &jsonInput{r: r, maxText: maxText}
+	// To the decoder all names are "", so Members looks for duplicates.
+	return &JSON{in: in, decoder: jsontext.NewDecoder(in, jsontext.AllowDuplicateNames(true))}
 }
-
-// Tee writes the text that is consumed from now on to w, in UTF-8. w must not fail.
-func (j *JSON) Tee(w io.Writer) { j.in.tee = w }
 
 // Line returns the line of the most recent value or name.
 func (j *JSON) Line() int { return j.start.Line }
@@ -79,15 +77,14 @@ func (j *JSON) Kind() (Kind, error) {
 	return "", j.unexpected("a value")
 }
 
-// peek consumes what precedes the next token, and returns the token's kind.
+// peek returns the kind of the next token.
 func (j *JSON) peek() (jsontext.Kind, error) {
 	kind := j.decoder.PeekKind()
 	if kind == jsontext.KindInvalid {
 		_, err := j.decoder.ReadToken()
 		return kind, j.explain(err)
 	}
-	j.in.consume(j.in.tokenStart())
-	j.start = j.in.at.Place
+	j.start = j.in.start
 	return kind, nil
 }
 
@@ -102,44 +99,39 @@ func (j *JSON) expect(want jsontext.Kind, described string) error {
 
 // unexpected returns the error for the token that peek has found.
 func (j *JSON) unexpected(expected string) error {
-	c, _ := utf8.DecodeRune(j.in.ahead)
-	return j.Fault("expected JSON: found %s, expected %s", shown(c), expected)
+	return j.Fault("expected JSON: found %s, expected %s", shown(j.in.first), expected)
 }
 
-// bracket consumes the start or the end of an object or an array.
-func (j *JSON) bracket() error {
-	if _, err := j.decoder.ReadToken(); err != nil {
-		return j.explain(err)
-	}
-	j.in.consumeTo(j.decoder.InputOffset())
-	if j.decoder.StackDepth() > maxDepth {
-		return j.Fault("values are nested more than %d deep", maxDepth)
-	}
-	return nil
-}
-
-// scalar consumes a string, a number or a literal, and returns it as written.
-func (j *JSON) scalar() (jsontext.Value, error) {
-	v, err := j.decoder.ReadValue()
+// token consumes the next token. It is valid until the next call.
+func (j *JSON) token() (jsontext.Token, error) {
+	t, err := j.decoder.ReadToken()
 	if err != nil {
-		return nil, j.explain(err)
+		return t, j.explain(err)
 	}
-	j.in.consumeTo(j.decoder.InputOffset())
-	return v, nil
+	if j.decoder.StackDepth() > maxDepth {
+		return t, j.Fault("values are nested more than %d deep", maxDepth)
+	}
+	return t, nil
 }
 
 // Members consumes an object. It calls member for each name, and member must consume the value. At
-// that call, the text is consumed up to and including the colon.
+// that call, the Reader has consumed the text up to and including the colon.
 func (j *JSON) Members(member func(name string) error) error {
+	lines := map[string]int{}
 	return j.elements(jsontext.KindBeginObject, func() error {
 		text, err := j.quoted("a name in double quotes")
 		if err != nil {
 			return err
 		}
-		if j.decoder.PeekKind() != jsontext.KindInvalid { // Otherwise reading the value reports the error.
-			j.in.consume(bytes.IndexByte(j.in.ahead, ':') + 1)
+		name := string(text)
+		if first, twice := lines[name]; twice {
+			return j.Fault("the key %q occurs twice, first in line %d", name, first)
 		}
-		return member(string(text))
+		lines[name] = j.Line()
+		if c, _ := j.in.skipSpace(); c == ':' { // Otherwise reading the value reports the error.
+			j.in.err = j.in.readToken()
+		}
+		return member(name)
 	})
 }
 
@@ -152,7 +144,7 @@ func (j *JSON) elements(begin jsontext.Kind, element func() error) error {
 	if err := j.expect(begin, begin.String()); err != nil {
 		return err
 	}
-	if err := j.bracket(); err != nil {
+	if _, err := j.token(); err != nil {
 		return err
 	}
 	for {
@@ -161,7 +153,8 @@ func (j *JSON) elements(begin jsontext.Kind, element func() error) error {
 			return err
 		}
 		if kind == jsontext.KindEndObject || kind == jsontext.KindEndArray {
-			return j.bracket() // It fails for the wrong one.
+			_, err := j.token() // It fails for the wrong one.
+			return err
 		}
 		if err := element(); err != nil {
 			return err
@@ -176,15 +169,8 @@ func (j *JSON) quoted(described string) ([]byte, error) {
 	if err := j.expect(jsontext.KindString, described); err != nil {
 		return nil, err
 	}
-	v, err := j.scalar()
-	if err != nil {
-		return nil, err
-	}
-	j.text, _ = jsontext.AppendUnquote(j.text[:0], v) // The decoder has checked it.
-	if len(j.text) > j.in.maxText {
-		return nil, j.Fault("%w", j.in.textTooLong())
-	}
-	return j.text, nil
+	_, err := j.token()
+	return j.in.text, err
 }
 
 // Word consumes a number, true, false or null, and returns it as written.
@@ -196,11 +182,11 @@ func (j *JSON) Word() (string, error) {
 	if kind != Number && kind != Bool && kind != Null {
 		return "", j.unexpected("a number, true, false or null")
 	}
-	v, err := j.scalar()
-	if len(v) > maxWord {
-		return "", j.Fault("expected a number of at most %d characters, found more", maxWord)
+	t, err := j.token()
+	if err != nil {
+		return "", err
 	}
-	return string(v), err
+	return t.String(), nil
 }
 
 // Skip consumes the next value, whatever its type. The limits apply to it too.
@@ -224,11 +210,16 @@ func (j *JSON) Skip() error {
 
 // End checks that only white space remains.
 func (j *JSON) End() error {
-	j.decoder.PeekKind() // It reads up to the first character that is no white space.
-	j.in.consume(len(j.in.ahead) - len(bytes.TrimLeft(j.in.ahead, whiteSpace)))
-	if len(j.in.ahead) > 0 {
-		c, _ := utf8.DecodeRune(j.in.ahead)
-		return &Error{j.in.at.Place, fmt.Errorf("expected nothing after the closing brace, found %s", shown(c))}
+	c, err := j.in.skipSpace()
+	at := j.in.r.Place()
+	// The decoder takes the start of a word such as 01 for a value.
+	if rest := bytes.TrimSpace(slices.Concat(j.decoder.UnreadBuffer(), j.in.pending.Bytes())); len(rest) > 0 {
+		c, _ = utf8.DecodeRune(rest)
+		at = j.start
+	} else if err == io.EOF {
+		return nil
+	} else if err != nil {
+		return err
 	}
-	return j.in.err
+	return &Error{at, fmt.Errorf("expected nothing after the closing brace, found %s", shown(c))}
 }

@@ -10,62 +10,58 @@ import (
 	"unicode/utf8"
 )
 
-var (
-	// surrogate matches the escape of half a character.
-	surrogate = regexp.MustCompile(`^\\u[dD][89a-fA-F][[:xdigit:]]{2}`)
-	// lastComma matches a comma before a closing bracket.
-	lastComma = regexp.MustCompile(`^,\s*[\]}]`)
-	// bareWord matches the start of a word without quotes.
-	bareWord = regexp.MustCompile(`^[A-Za-z_]`)
-)
-
 // explain turns an error of the decoder into an *Error, or into the error of the underlying reader.
 func (j *JSON) explain(err error) error {
 	in := j.in
-	syntax, isSyntax := errors.AsType[*jsontext.SyntacticError](err)
-	switch {
-	case !isSyntax && in.err != nil:
-		return in.err
-	case !isSyntax || errors.Is(err, io.ErrUnexpectedEOF):
-		end := in.placeOf(len(in.ahead))
+	if in.err == io.EOF {
+		end := in.r.Place()
 		if end.Line == 1 && end.Column == 1 {
 			return &Error{end, fmt.Errorf("%w: the file is empty", ErrEnd)}
 		}
 		return &Error{end, ErrEnd}
-	case errors.Is(err, jsontext.ErrDuplicateName):
-		return j.Fault("the key %q occurs twice", syntax.JSONPointer.LastToken())
 	}
-	i := max(0, int(syntax.ByteOffset-in.offset))
-	if m := lastComma.Find(in.ahead[i:]); m != nil {
-		last := len(m) - 1
-		return &Error{in.placeOf(i + last), fmt.Errorf("expected JSON: found %c after a comma: remove the comma", m[last])}
+	if in.err != nil {
+		return in.err
 	}
-	return &Error{in.placeOf(i), advice(syntax.Err, in.ahead[in.tokenStart():], in.ahead[i:])}
+	if syntax, ok := errors.AsType[*jsontext.SyntacticError](err); ok {
+		err = syntax.Err // Its offset and its path are those of the shortened text.
+	}
+	return &Error{in.start, advice(err, in.previous, in.first)}
 }
 
-// advice words a syntax error for the file's author, if it is a common mistake. The error is at the start of rest,
-// within the text that begins with token.
-func advice(cause error, token, rest []byte) error {
-	c, _ := utf8.DecodeRune(rest)
-	inString := bytes.HasPrefix(token, []byte(`"`)) && len(rest) < len(token)
+// advice words a syntax error for the file's author, if it is a common mistake. The error is in the token that
+// begins with c, after the one that begins with previous.
+func advice(cause error, previous, c rune) error {
 	switch {
-	case inString && surrogate.Match(rest):
-		return fmt.Errorf("%s is half a character, and the other half is missing: write binary data in base64",
-			surrogate.Find(rest))
-	case inString && c == '\\':
-		return fmt.Errorf(`expected JSON: %w: a backslash itself is written \\, as in "C:\\data"`, cause)
-	case inString:
-		escaped, _ := jsontext.AppendQuote(nil, string(c))
-		return fmt.Errorf(`expected JSON: found %s within text: write %s, or end the text with "`,
-			Named(c), bytes.Trim(escaped, `"`))
+	case previous == ',' && (c == ']' || c == '}'):
+		return fmt.Errorf("expected JSON: found %c after a comma: remove the comma", c)
 	case c == '/' || c == '#':
 		return fmt.Errorf("expected JSON: found %c: JSON has no comments; remove it", c)
 	case c == '\'':
 		return errors.New(`expected JSON: found ': strings and names need double quotes`)
-	case bareWord.Match(token):
+	case isLetter(c):
 		return fmt.Errorf("expected JSON: %w: strings and names need double quotes", cause)
-	case (c >= utf8.RuneSelf && invisible(c)) || isQuote(c) || IsDash(c):
+	case c >= utf8.RuneSelf && (invisible(c) || isQuote(c) || IsDash(c)):
 		return fmt.Errorf("expected JSON: found %s: %s", shown(c), remedy(c))
 	}
 	return fmt.Errorf("expected JSON: %w", cause)
+}
+
+// controlError is the error for a control character in a string that begins in the given line.
+func controlError(c rune, line int) error {
+	escaped, _ := jsontext.AppendQuote(nil, string(c))
+	return fmt.Errorf(`expected JSON: found %s within the text that begins in line %d: write %s, or end the text with "`,
+		Named(c), line, bytes.Trim(escaped, `"`))
+}
+
+// surrogate matches the escape of half a character.
+var surrogate = regexp.MustCompile(`^\\u[dD][89a-fA-F][[:xdigit:]]{2}`)
+
+// escapeError is the error for an invalid escape.
+func escapeError(escape []byte) error {
+	if half := surrogate.Find(escape); half != nil {
+		return fmt.Errorf("%s is half a character, and the other half is missing: write binary data in base64", half)
+	}
+	return fmt.Errorf(`expected JSON: invalid escape sequence %#q in string: `+
+		`a backslash itself is written \\, as in "C:\\data"`, escape)
 }

@@ -2,101 +2,152 @@ package text
 
 import (
 	"bytes"
+	"encoding/json/jsontext"
 	"fmt"
 	"io"
+	"strings"
 	"unicode/utf8"
 )
 
-const (
-	whiteSpace = " \t\r\n"
-	// inputBytes is how much text a jsonInput reads ahead at least.
-	inputBytes = 4 << 10
-	// maxSpace is the white space that may precede a string of the greatest length.
-	maxSpace = 1 << 20
-	// maxEscape is how many bytes one byte of a string can take, as in \u0000.
-	maxEscape = 6
-)
-
-// jsonInput gives the characters of a Reader to a jsontext.Decoder. The decoder reads ahead and knows only
-// offsets, so jsonInput keeps the text until it is consumed, and turns offsets into positions.
+// jsonInput gives the text of a Reader to a jsontext.Decoder, one token at a time, so that the Reader is never
+// ahead of the decoder's last token.
+//
+// The decoder would buffer a token or white space of any length. So it gets one space for any white space, ""
+// for any string, and no word that is longer than maxWord.
 type jsonInput struct {
 	r       *Reader
 	maxText int
-	// ahead is the text that is not consumed yet. The decoder has read its first given bytes.
-	ahead []byte
-	given int
-	// at is the position of ahead, and offset is its offset in the decoder's input.
-	at     cursor
-	offset int64
-	// tee receives the consumed text.
-	tee io.Writer
-	// err is why Read has failed, unless that is the end of the input.
+	// pending is what the decoder has not read yet.
+	pending bytes.Buffer
+	// start is the position of the last token, and first is its first character. previous is that of the one before.
+	start           Place
+	first, previous rune
+	// text is the value of the last string.
+	text []byte
+	// scratch holds a word or an escape.
+	scratch []byte
+	// err is why the last token could not be read. It is io.EOF at the end of the input.
 	err error
 }
 
 // Read implements io.Reader.
 func (in *jsonInput) Read(p []byte) (int, error) {
-	if in.given == len(in.ahead) {
-		if err := in.fill(); err != nil {
-			if err != io.EOF {
-				in.err = err
-			}
-			return 0, err
-		}
+	if in.pending.Len() == 0 && in.err == nil {
+		in.err = in.readToken()
 	}
-	n := copy(p, in.ahead[in.given:])
-	in.given += n
-	return n, nil
+	if in.err != nil {
+		return 0, in.err
+	}
+	return in.pending.Read(p)
 }
 
-// fill adds at least one character to ahead.
-func (in *jsonInput) fill() error {
-	// The decoder asks for more only if it has no whole token. It buffers a token of any size, so the bound is here.
-	if len(in.ahead) > maxSpace+maxEscape*in.maxText {
-		start := in.tokenStart()
-		if bytes.HasPrefix(in.ahead[start:], []byte(`"`)) {
-			return &Error{in.placeOf(start), in.textTooLong()}
+// skipSpace consumes white space, and returns the next character. It fails as Reader.Peek does.
+func (in *jsonInput) skipSpace() (rune, error) {
+	for {
+		c, err := in.r.Peek()
+		if err != nil || (c != ' ' && c != '\t' && c != '\n' && c != '\r') {
+			return c, err
 		}
-		return &Error{in.at.Place, fmt.Errorf("found more than %d bytes of white space or digits", maxSpace)}
+		_, _ = in.r.Rune()
 	}
-	for len(in.ahead)-in.given < inputBytes {
-		in.ahead = in.r.AppendPlain(in.ahead, "")
-		c, err := in.r.Rune()
-		if err != nil && in.given < len(in.ahead) {
-			return nil // The text before the error may have an earlier one. The Reader repeats its error.
+}
+
+// readToken adds a string, a word or any other single character to pending.
+func (in *jsonInput) readToken() error {
+	before := in.r.Place()
+	c, err := in.skipSpace()
+	if err != nil {
+		return err
+	}
+	in.start = in.r.Place()
+	in.previous, in.first = in.first, c
+	if in.start != before {
+		in.pending.WriteByte(' ')
+	}
+	if inWord(c) {
+		return in.readWord()
+	}
+	_, _ = in.r.Rune()
+	if c == '"' {
+		in.pending.WriteString(`""`)
+		return in.readString()
+	}
+	in.pending.WriteRune(c)
+	return nil
+}
+
+func isLetter(c rune) bool { return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || c == '_' }
+
+func inWord(c rune) bool { return isLetter(c) || strings.ContainsRune("0123456789+-.", c) }
+
+// readWord adds a number or a literal to pending, or what is written in place of one.
+func (in *jsonInput) readWord() error {
+	in.scratch = in.scratch[:0]
+	for c, err := in.r.Peek(); err == nil && inWord(c); c, err = in.r.Peek() { // The Reader repeats its error.
+		if len(in.scratch) == maxWord {
+			return &Error{in.start, fmt.Errorf("expected a number of at most %d characters, found more", maxWord)}
 		}
-		if err != nil {
-			return err
-		}
-		in.ahead = utf8.AppendRune(in.ahead, c)
+		_, _ = in.r.Rune()
+		in.scratch = append(in.scratch, byte(c))
+	}
+	in.pending.Write(in.scratch)
+	if jsontext.Value(in.scratch).IsValid() {
+		in.pending.WriteByte(' ') // Otherwise the decoder would read the next token to find the end of a number.
 	}
 	return nil
 }
 
-func (in *jsonInput) textTooLong() error {
-	return fmt.Errorf("expected text of at most %d bytes, found more", in.maxText)
+// readString decodes a string into text, after its opening quote.
+func (in *jsonInput) readString() error {
+	in.text = in.text[:0]
+	for {
+		in.text = in.r.AppendPlain(in.text, `"\`)
+		if len(in.text) > in.maxText {
+			return &Error{in.start, fmt.Errorf("expected text of at most %d bytes, found more", in.maxText)}
+		}
+		at := in.r.Place()
+		c, err := in.r.Rune()
+		switch {
+		case err != nil:
+		case c == '"':
+			return nil
+		case c == '\\':
+			err = in.readEscape(at)
+		case c < ' ':
+			err = &Error{at, controlError(c, in.start.Line)}
+		default:
+			in.text = utf8.AppendRune(in.text, c)
+		}
+		if err == io.EOF {
+			return &Error{at, fmt.Errorf("%w, within the text that begins in line %d", ErrEnd, in.start.Line)}
+		}
+		if err != nil {
+			return err
+		}
+	}
 }
 
-// tokenStart returns the index in ahead after the white space and the separator.
-func (in *jsonInput) tokenStart() int {
-	return len(in.ahead) - len(bytes.TrimLeft(in.ahead, whiteSpace+",:"))
+// readEscape adds the character of an escape or of a surrogate pair to text, after the backslash at the given place.
+func (in *jsonInput) readEscape(at Place) (err error) {
+	quoted := append(in.scratch[:0], `"\`...)
+	for want := len(`"\n`); len(quoted) < want; {
+		c, err := in.r.Rune()
+		if err != nil {
+			return err
+		}
+		quoted = utf8.AppendRune(quoted, c)
+		switch {
+		case c == '"':
+			want = 0
+		case string(quoted) == `"\u`:
+			want = len(`"\u0000`)
+		case len(quoted) == len(`"\ud8`) && (quoted[3] == 'd' || quoted[3] == 'D') && strings.ContainsRune("89abAB", c):
+			want = len(`"\ud800\udc00`)
+		}
+	}
+	in.scratch = append(quoted, '"')
+	if in.text, err = jsontext.AppendUnquote(in.text, in.scratch); err != nil {
+		return &Error{at, escapeError(quoted[1:])}
+	}
+	return nil
 }
-
-// placeOf returns the position of ahead[i].
-func (in *jsonInput) placeOf(i int) Place {
-	at := in.at
-	at.pass(in.ahead[:i])
-	return at.Place
-}
-
-// consume drops the first n bytes of ahead. REQUIRES: the decoder has read them.
-func (in *jsonInput) consume(n int) {
-	_, _ = in.tee.Write(in.ahead[:n])
-	in.at.pass(in.ahead[:n])
-	in.ahead = in.ahead[n:]
-	in.given -= n
-	in.offset += int64(n)
-}
-
-// consumeTo consumes the text before an offset of the decoder.
-func (in *jsonInput) consumeTo(offset int64) { in.consume(int(offset - in.offset)) }

@@ -21,29 +21,6 @@ type Place struct {
 	Byte         int64
 }
 
-// cursor is a Place that moves through a text.
-type cursor struct {
-	Place
-	// wasCR is true after a carriage return, so that a following line feed does not start another line.
-	wasCR bool
-}
-
-// pass moves the cursor past text in UTF-8.
-func (c *cursor) pass(text []byte) {
-	c.Byte += int64(len(text))
-	for _, b := range text {
-		switch {
-		case b == '\n' && c.wasCR:
-		case b == '\n', b == '\r':
-			c.Line++
-			c.Column = 1
-		case utf8.RuneStart(b):
-			c.Column++
-		}
-		c.wasCR = b == '\r'
-	}
-}
-
 // Error describes what is wrong with a text, and where.
 type Error struct {
 	Place
@@ -64,25 +41,30 @@ var ErrEnd = errors.New("found an unexpected end of input")
 // Reader reads the characters of a text file. It is not safe for concurrent use.
 type Reader struct {
 	in *bufio.Reader
-	// at is where the next character is.
-	at cursor
-	// next is that character if peeked.
+	// place is where the next character is.
+	place Place
+	// next is that character if peeked, of size bytes.
 	next   rune
+	size   int
 	peeked bool
-	err    error
+	// wasCR is true after a carriage return, so that a following line feed does not start another line.
+	wasCR bool
+	err   error
+	// copyTo receives the consumed characters. pending buffers those not yet written to it.
+	copyTo  io.Writer
+	pending []byte
 }
 
 // NewReader returns a Reader for the text of in. It skips a byte-order mark.
 func NewReader(in io.Reader) *Reader {
-	r := &Reader{in: bufio.NewReaderSize(textfile.Decode(in), 64<<10)}
-	r.at.Place = Place{Line: 1, Column: 1, Byte: 1}
+	r := &Reader{in: bufio.NewReaderSize(textfile.Decode(in), 64<<10), place: Place{Line: 1, Column: 1, Byte: 1}}
 	r.err = r.refuseOtherFiles()
 	for r.err == nil {
 		if c, err := r.Peek(); err != nil || c != byteOrderMark {
 			break
 		}
 		_, _ = r.Rune()
-		r.at.Column = 1
+		r.place.Column = 1
 	}
 	return r
 }
@@ -106,20 +88,40 @@ func (r *Reader) refuseOtherFiles() error {
 	}
 	for _, f := range otherFiles {
 		if bytes.HasPrefix(head, []byte(f.magic)) {
-			return &Error{r.at.Place, errors.New(f.what)}
+			return &Error{r.place, errors.New(f.what)}
 		}
 	}
 	return nil
 }
 
+// Tee makes the reader write the characters that are consumed from now on to w, in UTF-8. They are
+// buffered until FlushTee. w must not fail.
+func (r *Reader) Tee(w io.Writer) { r.copyTo = w }
+
+// FlushTee writes the buffered characters to the writer of Tee.
+func (r *Reader) FlushTee() {
+	_, _ = r.copyTo.Write(r.pending)
+	r.pending = r.pending[:0]
+}
+
+// tee buffers characters for the writer of Tee, if there is one.
+func (r *Reader) tee(b []byte) {
+	if r.copyTo == nil {
+		return
+	}
+	if r.pending = append(r.pending, b...); len(r.pending) >= 32<<10 {
+		r.FlushTee()
+	}
+}
+
 // Place returns the position of the next character.
-func (r *Reader) Place() Place { return r.at.Place }
+func (r *Reader) Place() Place { return r.place }
 
 // Peek returns the next character without consuming it. It fails with io.EOF at the end, with an
 // *Error, or with the underlying reader's error.
 func (r *Reader) Peek() (rune, error) {
 	if r.err == nil && !r.peeked {
-		r.next, r.err = r.decode()
+		r.next, r.size, r.err = r.decode()
 		r.peeked = r.err == nil
 	}
 	return r.next, r.err
@@ -133,7 +135,16 @@ func (r *Reader) Rune() (rune, error) {
 	}
 	r.peeked = false
 	var encoded [utf8.UTFMax]byte
-	r.at.pass(utf8.AppendRune(encoded[:0], c))
+	r.tee(utf8.AppendRune(encoded[:0], c))
+	r.place.Byte += int64(r.size)
+	switch {
+	case c == '\n' && r.wasCR:
+	case c == '\n', c == '\r':
+		r.place.Line, r.place.Column = r.place.Line+1, 1
+	default:
+		r.place.Column++
+	}
+	r.wasCR = c == '\r'
 	return c, nil
 }
 
@@ -150,30 +161,31 @@ func (r *Reader) AppendPlain(to []byte, stops string) []byte {
 	}
 	if n > 0 {
 		to = append(to, b[:n]...)
-		r.at.pass(b[:n])
+		r.tee(b[:n])
 		_, _ = r.in.Discard(n)
+		r.place.Column, r.place.Byte, r.wasCR = r.place.Column+n, r.place.Byte+int64(n), false
 	}
 	return to
 }
 
-func (r *Reader) decode() (rune, error) {
+func (r *Reader) decode() (rune, int, error) {
 	c, size, err := r.in.ReadRune()
 	switch {
 	case err != nil:
-		return 0, err
+		return 0, 0, err
 	case c == 0: // ASCII in UTF-16 or UTF-32 would pass for UTF-8 otherwise.
-		return 0, &Error{r.at.Place, fmt.Errorf("found %s: the text is not UTF-8, but perhaps UTF-32, or UTF-16 without "+
+		return 0, 0, &Error{r.place, fmt.Errorf("found %s: the text is not UTF-8, but perhaps UTF-32, or UTF-16 without "+
 			"a byte-order mark; save it as UTF-8. Or it is a file that was cut off by a crash or a full disk", Named(c))}
 	case c != utf8.RuneError || size != 1:
-		return c, nil
+		return c, size, nil
 	}
 	if err := r.in.UnreadRune(); err != nil {
-		return 0, err
+		return 0, 0, err
 	}
 	b, _ := r.in.Peek(utf8.UTFMax)
 	if !utf8.FullRune(b) {
-		return 0, &Error{r.at.Place, fmt.Errorf("%w, within a character: the text is cut off, or is not UTF-8", ErrEnd)}
+		return 0, 0, &Error{r.place, fmt.Errorf("%w, within a character: the text is cut off, or is not UTF-8", ErrEnd)}
 	}
-	return 0, &Error{r.at.Place, fmt.Errorf("the byte %#02x is not valid UTF-8: the file is not UTF-8, but perhaps "+
+	return 0, 0, &Error{r.place, fmt.Errorf("the byte %#02x is not valid UTF-8: the file is not UTF-8, but perhaps "+
 		"Windows-1252 (\"ANSI\"), or it is damaged; save it as UTF-8", b[0])}
 }

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
+	"runtime"
 	"strings"
 	"testing"
 	"testing/iotest"
@@ -143,7 +144,7 @@ func TestJSON(t *testing.T) {
 		"{\"a\": 1 \"b\": 2}":                   `after object value (expecting ',' or '}') (column 9, byte 9)`,
 		"{\"a\" 1}":                             "after object name (expecting ':') (column 6, byte 6)",
 		"{a: 1}":                                "names need double quotes (column 2, byte 2)",
-		"{\"a\": 1, \"a\": 2}":                  `the key "a" occurs twice (column 10, byte 10)`,
+		"{\"a\": 1, \"a\": 2}":                  `the key "a" occurs twice, first in line 1 (column 10, byte 10)`,
 		"[1 2]":                                 "'2' after array element (expecting ',' or ']') (column 4, byte 4)",
 		"[True]":                                "'T' at start of value: strings and names need double quotes",
 		"[NaN]":                                 "'N' at start of value",
@@ -154,7 +155,7 @@ func TestJSON(t *testing.T) {
 		"[\"\\ud834\"]":                         "is half a character, and the other half is missing",
 		"[\"\\ud834\\u0041\"]":                  "is half a character, and the other half is missing",
 		"[\"\\u00g0\"]":                         "invalid escape sequence `\\u00g0`",
-		"[\"a\n\"]":                             `found LINE FEED (U+000A) within text: write \n, or end the text with "`,
+		"[\"a\n\"]":                             `found LINE FEED (U+000A) within the text that begins in line 1: write \n, or end the text with "`,
 		"[\"a\tb\"]":                            `write \t`,
 		"[\"a\x00\x00":                          "a file that was cut off by a crash or a full disk",
 		"[1,\x00\x00":                           "a file that was cut off by a crash or a full disk",
@@ -165,6 +166,9 @@ func TestJSON(t *testing.T) {
 		"[1}":                                   "'}' after array element",
 		"{1: 1}":                                "found 1, expected a name in double quotes",
 		"{\"ü\":\r\n\r x}":                      "line 3: expected JSON: invalid character 'x'",
+		"[\n\"a":                                "within the text that begins in line 2",
+		"01":                                    "expected nothing after",
+		"[1. 5]":                                "in number (expecting digit)",
 		"[] []":                                 "expected nothing after the closing brace, found [",
 		"[]\x00":                                "found NUL",
 	} {
@@ -197,9 +201,7 @@ func TestJSONRefusesAnEndlessToken(t *testing.T) {
 	}{
 		{"[\n \"", 'x', "line 2: expected text of at most 100 bytes, found more (column 2, byte 4)"},
 		{`["`, '\\', "expected text of at most 100 bytes"},
-		{"[1", '0', "bytes of white space or digits"},
-		{"[", ' ', "bytes of white space or digits"},
-		{"[]", '\n', "bytes of white space or digits"},
+		{"[1", '0', "expected a number of at most 100 characters"},
 	} {
 		j := text.NewJSON(text.NewReader(io.MultiReader(strings.NewReader(c.head), c.rest)), 100)
 		err := j.Skip()
@@ -217,6 +219,40 @@ func TestJSONLimitsTextAndNotItsEscapes(t *testing.T) {
 	s, err := j.Text()
 	require.NoError(t, err)
 	require.Len(t, s, most)
+}
+
+// It is not parallel, because it counts the allocations of the process.
+func TestJSONNeedsMemoryOnlyForTheValueOfAString(t *testing.T) {
+	const (
+		most = 256 << 10
+		// fixed covers the Reader's buffers. Growing a slice to n bytes allocates less than 7n in all.
+		fixed   = 256 << 10
+		growing = fixed + 7*most
+	)
+	for name, c := range map[string]struct {
+		in, refusal string
+		bound       uint64
+	}{
+		"a long string": {`"` + strings.Repeat("x", 10*most) + `"`, "text of at most 262144 bytes", growing},
+		"digits":        {strings.Repeat("1", 10*most), "number of at most 100 characters", fixed},
+		"white space":   {"[" + strings.Repeat(" ", 10*most) + "]" + strings.Repeat("\n", 10*most), "", fixed},
+		"escapes":       {`"` + strings.Repeat(`\u0001`, most) + `"`, "", growing},
+	} {
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		j := text.NewJSON(text.NewReader(strings.NewReader(c.in)), most)
+		err := j.Skip()
+		if err == nil {
+			err = j.End()
+		}
+		runtime.ReadMemStats(&after)
+		if c.refusal == "" {
+			require.NoError(t, err, name)
+		} else {
+			require.ErrorContains(t, err, c.refusal, name)
+		}
+		require.Less(t, after.TotalAlloc-before.TotalAlloc, c.bound, name)
+	}
 }
 
 // FuzzJSON: what is taken is what encoding/json takes, and means the same.
