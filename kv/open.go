@@ -62,6 +62,9 @@ type AttachOptions struct {
 // Attach returns the store of a group that was opened with this package's [Factory]. Closing the
 // store does not close the node. Old revisions are compacted automatically; see [Store.KeepHistory].
 func Attach(group *node.Group) (*Store, error) {
+	if group == nil {
+		return nil, fmt.Errorf("kv: %w, or it is damaged", ErrNoGroup)
+	}
 	return attach(bridge.Group(group), AttachOptions{}, nil)
 }
 
