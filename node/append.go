@@ -55,7 +55,7 @@ type AppendOptions struct {
 // ErrNotAdmitted, ErrStateLost, ErrBehind, ErrOtherCluster, ErrClosed, *FailedError and ctx's error.
 func (g *Group) Append(ctx context.Context, o AppendOptions, bodies ...[]byte) (Receipt, error) {
 	r, err := g.inner().Append(ctx, replica.AppendOptions(o), bodies...)
-	return Receipt{Proposed: r.Proposed, inner: r}, err
+	return receiptOf(r), err
 }
 
 // MaxBody returns the maximum size of an entry's body in this group, in bytes.
@@ -66,18 +66,24 @@ type Receipt struct {
 	// Proposed describes the last entry that the call appended. After an asynchronous Append, this
 	// field is empty until you call [Receipt.Wait].
 	Proposed
-	inner request.Receipt
+	// Pending is set by an asynchronous Append.
+	Pending *Pending
+	inner   request.Receipt
+}
+
+func receiptOf(r request.Receipt) Receipt {
+	return Receipt{Proposed: r.Proposed, Pending: (*Pending)(r.Pending.Handle()), inner: r}
 }
 
 // Wait blocks until the outcome of an asynchronous [Group.Append] is known, or ctx is done. Its
 // errors are those of Append. After a synchronous Append, Wait returns nil at once. Only one
 // goroutine may call Wait.
 func (r *Receipt) Wait(ctx context.Context) error {
-	if r.inner.Pending == nil {
+	if r.Pending == nil {
 		return nil
 	}
-	err := r.inner.Wait(ctx)
-	r.Proposed = r.inner.Proposed
+	var err error
+	r.Proposed, err = r.Pending.Wait(ctx)
 	return err
 }
 
@@ -86,6 +92,22 @@ func (r *Receipt) Wait(ctx context.Context) error {
 func (r Receipt) Entry(i int) Proposed {
 	r.inner.Proposed = r.Proposed
 	return r.inner.Entry(i)
+}
+
+// Pending is an asynchronous append in progress. Only one goroutine may use it.
+type Pending pendingHandle
+
+// pendingHandle has no exported fields.
+type pendingHandle = request.Handle
+
+// Wait blocks until the outcome is known, or ctx is done. Its errors are those of [Group.Append].
+func (p *Pending) Wait(ctx context.Context) (Proposed, error) {
+	return (*pendingHandle)(p).Pending().Wait(ctx)
+}
+
+// Poll returns the outcome without blocking. While the append is in progress, known is false.
+func (p *Pending) Poll() (out Proposed, known bool, err error) {
+	return (*pendingHandle)(p).Pending().Poll()
 }
 
 // Sequence appends to a log asynchronously and without holes: an entry is committed only if all
@@ -108,5 +130,5 @@ func (g *Group) NewSequence(o AppendOptions) *Sequence {
 // ErrSequenceBroken. In a group with a state machine, it fails with ErrLogOnly.
 func (s *Sequence) Append(ctx context.Context, bodies ...[]byte) (Receipt, error) {
 	r, err := s.inner.Append(ctx, bodies...)
-	return Receipt{Proposed: r.Proposed, inner: r}, err
+	return receiptOf(r), err
 }

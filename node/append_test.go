@@ -133,3 +133,28 @@ func TestAReceiptOfASequenceIsCompleteAfterWait(t *testing.T) {
 		require.Equal(t, receipt.Proposed, receipt.Entry(1))
 	})
 }
+
+func TestAnAsynchronousAppendIsPolledWithoutBlocking(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, g := ledByFirst(t, 3)
+		ctx, before := clustertest.Context(t), g.Committed()
+		receipt, err := g.Append(ctx, node.AppendOptions{Async: true}, []byte("a"))
+		require.NoError(t, err)
+		require.NoError(t, g.WaitApplied(ctx, before+1))
+		synctest.Wait()
+		out, known, err := receipt.Pending.Poll()
+		require.NoError(t, err)
+		require.True(t, known)
+		require.Equal(t, before+1, out.Index)
+
+		receipt, err = g.Append(ctx, node.AppendOptions{}, []byte("b"))
+		require.NoError(t, err)
+		require.Nil(t, receipt.Pending)
+	})
+}
+
+func TestAReceiptThatAProgramHasMadeKeepsItsEntry(t *testing.T) {
+	receipt := node.Receipt{Proposed: node.Proposed{Index: 7}}
+	require.NoError(t, receipt.Wait(t.Context()))
+	require.EqualValues(t, 7, receipt.Entry(0).Index)
+}

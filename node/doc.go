@@ -11,7 +11,8 @@
 // Write with [Group.Append]. Read entries with [Group.Record] or [Group.Ledger]. To read a state
 // machine, call [Group.Read] and then [Group.Machine]. Wait for leader changes with
 // [Group.AwaitRole], and transfer leadership with [Group.Transfer]. Add and remove members with
-// [Node.ChangeMembers].
+// [Node.ChangeMembers]. A node that has Options.Seeds joins its cluster after [Node.StartJoin]. To stop without
+// leaving writes uncertain, transfer the leadership and call [Node.Drain] before [Node.Close].
 //
 // After [ErrUncertain] a write may or may not have been committed. After any other error the write
 // was not committed.

@@ -18,7 +18,7 @@ var (
 	ErrNotLeader = config.ErrNotLeader
 	// ErrBusy means that too many requests are in progress. Nothing was done; retry later.
 	ErrBusy = config.ErrBusy
-	// ErrClosed means that the node or group is closed, or that the node is being drained. Nothing was
+	// ErrClosed means that the node or group is closed, or that [Node.Drain] was called. Nothing was
 	// done.
 	ErrClosed = config.ErrClosed
 	// ErrTooLarge means that the request is too large: for example, a body exceeds the group's
@@ -75,7 +75,7 @@ var (
 	// [Reinstate] is called. The directory's data is kept, and can still be an input to Recover.
 	ErrSuperseded = config.ErrSuperseded
 	// ErrDamageNotAccepted means that a recovery would lose data that a surviving node once held.
-	// Nothing was changed. See RecoverOptions.AcceptDamage.
+	// Nothing was changed. See kv.RecoverOptions.AcceptDamage.
 	ErrDamageNotAccepted = controller.ErrDamageNotAccepted
 	// ErrNoCatalog means that the cluster's catalog is not available. Nothing was done.
 	ErrNoCatalog = controller.ErrNoCatalog

@@ -7,7 +7,8 @@ import (
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
-// Group is this node's replica of one Raft group. It is safe for concurrent use.
+// Group is this node's replica of one Raft group. It is safe for concurrent use. Several
+// handles can stand for one replica, so compare groups by [Group.ID].
 type Group groupHandle
 
 // groupHandle has no exported fields. Package bridge converts to it.

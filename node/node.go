@@ -89,3 +89,8 @@ func (n *Node) Format() uint32 { return n.inner().Format() }
 
 // Peers returns the state of this node's peers, sorted by ID. It does not block.
 func (n *Node) Peers() []PeerState { return n.inner().Peers() }
+
+// ClientOf returns the client address that a peer has announced (Options.Client). It returns "" if
+// the peer has announced none, or has not connected since this process started. For this node, it returns ""
+// unless Options.Client has a wildcard host, which it replaces with the host of the node's address as a member.
+func (n *Node) ClientOf(peer NodeID) string { return n.inner().ClientOf(peer) }

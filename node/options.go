@@ -48,7 +48,7 @@ type Options struct {
 	// a single node and nodes with Restore don't wait. Default 35 s.
 	BootstrapWait time.Duration
 	// Voters, from 1 to 9, turns on automatic membership: that many nodes vote, and the others are spares.
-	// The cluster moves the vote of a node that leaves or is silent to a spare, and forgets
+	// The cluster moves the vote of a node that leaves ([Node.Leave]) or is silent to a spare, and forgets
 	// nodes that stay away. Set the same value on every node. Default 0: operators manage the members.
 	Voters int
 	// Zone names the node's failure domain, such as a rack or an availability zone, in up to 64 bytes. The
@@ -91,7 +91,7 @@ type Options struct {
 	// another port leads there, put that address in Peers. The node then advertises it.
 	Listen string
 	// Client is the address at which the program serves its clients: host:port, at most 255 bytes.
-	// The node advertises this address to its peers, but does not listen on it.
+	// The node advertises this address to its peers ([Node.ClientOf]), but does not listen on it.
 	// Optional.
 	Client string
 	// TLS secures the default Transport's connections. If TLS is nil, anyone who can reach the peer

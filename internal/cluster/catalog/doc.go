@@ -2,5 +2,5 @@
 //
 // A [State] changes only by [Command]s, which a [Machine] applies. [State.Plan] says which membership
 // changes bring a group closer to the catalog, and [State.Decide] chooses the voters (docs/internals/adr/0018).
-// The package has no clock, goroutine or I/O; package node runs it.
+// The package has no clock, goroutine or I/O; package controller runs it.
 package catalog

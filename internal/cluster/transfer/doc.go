@@ -1,5 +1,5 @@
 // Package transfer sends snapshots between nodes (docs/internals/format/snapshots.md, "Snapshot transfer").
-// Package node drives it, and package snapshot stores what arrives.
+// Package replica drives it, and package snapshot stores what arrives.
 //
 //   - [Offers] is a node's sending side, for all groups and peers. It enforces limits, bandwidth
 //     and timeouts.

@@ -1,5 +1,5 @@
 // Package restorer starts a new timeline of a cluster from what is left of the old one. It is the part of a restore
-// or a recovery that knows about archives and stores; package node writes the directory.
+// or a recovery that knows about archives and stores; package controller writes the directory.
 //
 // [FromArchive] restores an archive to a time or a revision, and [Automatic] does so when an empty cluster starts.
 // [Recover] continues from the directories of surviving nodes. A [Loader] restores single groups on a running cluster.

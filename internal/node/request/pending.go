@@ -44,6 +44,9 @@ type Pending struct {
 	// read is set for a read. It has the outcome, and done is its channel.
 	read *ReadBatch
 
+	// handle leads back to this Pending once Handle was called.
+	handle Handle
+
 	pool *sync.Pool
 	// done gets one token when out and err are set.
 	done     chan struct{}
@@ -189,3 +192,18 @@ func (p *Pending) Poll() (out model.Proposed, known bool, err error) {
 // OutwaitsLeader reports whether a write keeps waiting although its leader is lost. One from another node does,
 // because only that node knows the caller. It loses the leader too, and ends the wait there.
 func (p *Pending) OutwaitsLeader() bool { return p.RemoteCaller != nil || p.wait.Continues() }
+
+// Handle is the layout of the public node.Pending. It shows none of a Pending's fields and methods.
+type Handle struct{ pending *Pending }
+
+// Handle returns the handle of p without an allocation, or nil if p is nil. Only p's waiter may call it.
+func (p *Pending) Handle() *Handle {
+	if p == nil {
+		return nil
+	}
+	p.handle.pending = p
+	return &p.handle
+}
+
+// Pending returns the request behind h.
+func (h *Handle) Pending() *Pending { return h.pending }
