@@ -195,7 +195,7 @@ var drivers = []driver{
 		},
 	},
 	{
-		name: "seeds", dir: "internal/node/instance", module: ".", first: from(1), last: 1,
+		name: "seeds", dir: "internal/node/joining", module: ".", first: from(1), last: 1,
 		args: func(int) []string { return []string{"-test.run", "^TestMembersCallNewNodesWithoutALeader$"} },
 	},
 	{
@@ -207,12 +207,8 @@ var drivers = []driver{
 	{
 		name: "replica", dir: "internal/node/replica", module: ".", first: from(1), last: 1,
 		args: func(int) []string {
-			return []string{"-test.run", "^Test(BatchOutcome|OwnMachine|Replay)"}
+			return []string{"-test.run", "^Test(BatchOutcome|OwnMachine|Replay|StuckMachine)"}
 		},
-	},
-	{
-		name: "stuck", dir: "internal/node/instance", module: ".", first: from(1), last: 1,
-		args: func(int) []string { return []string{"-test.run", "^TestStuckMachine"} },
 	},
 	{
 		name: "etcd", dir: "interop/etcd/clients", module: "interop/etcd/clients", first: from(1),
