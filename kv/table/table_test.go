@@ -6,6 +6,7 @@ import (
 	"iter"
 	"math/big"
 	"net/url"
+	"strconv"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -106,8 +107,13 @@ func TestTableFormat(t *testing.T) {
 		users := newDirectory(false).users
 		table.SetBuild(users, "b1")
 		ann := user{Email: "a@x", Tags: []string{"on call", "dev", "dev"}}
-		deadline := fmt.Sprint(time.Now().Add(time.Hour).UnixMicro())
+		earliest := time.Now().Add(time.Hour)
 		require.NoError(t, users.On(store).PutWith(ctx, "ann", ann, table.PutOptions{TTL: time.Hour}))
+		// The put may conflict with the table's first use, and then takes its deadline after a pause.
+		due, err := strconv.ParseInt(dump(t, store, "users/due/")["users/due/ann"], 10, 64)
+		require.NoError(t, err)
+		require.WithinRange(t, time.UnixMicro(due), earliest.Truncate(time.Microsecond), time.Now().Add(time.Hour))
+		deadline := fmt.Sprint(due)
 		require.NoError(t, table.MultiIndex(users, "tag", tags).Build(ctx, store))
 		require.Equal(t, map[string]string{
 			"users/catalog": `{"format":1,"ttl":true,"encoding":{"codec":"msgpack","key":"string","value":"map"},` +
