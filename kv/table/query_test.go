@@ -115,7 +115,7 @@ func TestInvalidQueries(t *testing.T) {
 }
 
 func TestIndexQueryReadsOneRevision(t *testing.T) {
-	onStore(t, func(t *testing.T, ctx context.Context, store *kv.Store) {
+	onEachDB(t, func(t *testing.T, ctx context.Context, db kv.DB) {
 		users := newUsers()
 		byCity := table.Index(users, "city", city)
 		const rows = 150
@@ -124,16 +124,16 @@ func TestIndexQueryReadsOneRevision(t *testing.T) {
 			if i < 22 {
 				u.Email = strings.Repeat("x", 200<<10)
 			}
-			require.NoError(t, users.On(store).Put(ctx, fmt.Sprint(1000+i), u))
+			require.NoError(t, users.On(db).Put(ctx, fmt.Sprint(1000+i), u))
 		}
 		seen := 0
-		for u, err := range byCity.All(ctx, store, "Oslo") {
+		for u, err := range byCity.All(ctx, db, "Oslo") {
 			require.NoError(t, err)
 			require.Equal(t, "Oslo", u.City)
 			if seen++; seen == 1 {
-				require.NoError(t, users.On(store).Put(ctx, "1100", user{City: "Rome"}))
-				require.NoError(t, users.On(store).Delete(ctx, "1101"))
-				require.NoError(t, users.On(store).Put(ctx, "2000", user{City: "Oslo"}))
+				require.NoError(t, users.On(db).Put(ctx, "1100", user{City: "Rome"}))
+				require.NoError(t, users.On(db).Delete(ctx, "1101"))
+				require.NoError(t, users.On(db).Put(ctx, "2000", user{City: "Oslo"}))
 			}
 		}
 		require.Equal(t, rows, seen)
