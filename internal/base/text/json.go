@@ -169,6 +169,9 @@ func (j *JSON) quoted(described string) ([]byte, error) {
 	if err := j.expect(jsontext.KindString, described); err != nil {
 		return nil, err
 	}
+	if err := j.in.readString(); err != nil {
+		return nil, err
+	}
 	_, err := j.token()
 	return j.in.text, err
 }

@@ -52,7 +52,8 @@ func (in *jsonInput) skipSpace() (rune, error) {
 	}
 }
 
-// readToken adds a string, a word or any other single character to pending.
+// readToken adds a string, a word or any other single character to pending. Of a string it consumes only the opening
+// quote, so that an error in the rest goes to the caller who reads the text, and who can name its field.
 func (in *jsonInput) readToken() error {
 	before := in.r.Place()
 	c, err := in.skipSpace()
@@ -70,7 +71,7 @@ func (in *jsonInput) readToken() error {
 	_, _ = in.r.Rune()
 	if c == '"' {
 		in.pending.WriteString(`""`)
-		return in.readString()
+		return nil
 	}
 	in.pending.WriteRune(c)
 	return nil
