@@ -247,3 +247,24 @@ func TestAGetNoticesThatOnlyTheLastOfTwoRestoredMigrationsIsReverted(t *testing.
 		}
 	})
 }
+
+// The undo of release 0.12 reverts the rows and the migration's record, and leaves the catalog as it is.
+func TestAPutAfterTheLossOfAMigrationsRecordIsNotMigrated(t *testing.T) {
+	onStore(t, func(t *testing.T, ctx context.Context, store *kv.Store) {
+		createOld(t, store, map[string]int{"a": 1, "b": 2})
+		oldRows := dump(t, store, "sales/row/")
+		s := salesWithoutIndex()
+		require.NoError(t, table.Prepare(ctx, store, s))
+		require.Equal(t, 10, totalInUpdate(t, store, s, "a"))
+		require.NoError(t, s.On(store).Put(ctx, "b", saleV2{2, 20}))
+		for key, value := range oldRows {
+			putRaw(t, store, key, value)
+		}
+		for key := range dump(t, store, "sales/migration/") {
+			_, err := store.Delete(ctx, []byte(key))
+			require.NoError(t, err)
+		}
+		require.NoError(t, s.On(store).Put(ctx, "b", saleV2{2, 21}))
+		requireTotals(t, store, map[string]int{"a": 10, "b": 21})
+	})
+}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/table"
+	"github.com/ledgerkv/ledgerkv/kv/txn"
 )
 
 var errBadRow = errors.New("a bad row")
@@ -78,6 +79,34 @@ func TestTheNewVersionReplacesTheRowAtWhichItsConversionHasStopped(t *testing.T)
 		require.NoError(t, table.Prepare(ctx, store, next))
 		for key, want := range map[int]int{259: 259_000, 260: 7001, 261: 261_000} {
 			got, err := rows.Get(ctx, key)
+			require.NoError(t, err)
+			require.Equal(t, want, got)
+		}
+	})
+}
+
+func TestTheNewVersionReplacesTwoAdjacentRowsThatItCannotConvert(t *testing.T) {
+	onStore(t, func(t *testing.T, ctx context.Context, store *kv.Store) {
+		values := make([]int, 262)
+		values[260] = -1
+		values[261] = -1
+		_, err := table.New[int, int]("numbers").On(store).Load(ctx, slices.All(values), table.BulkOptions{})
+		require.NoError(t, err)
+		next := table.Convert(table.New[int, int]("numbers"), "scale", func(_, n int) (int, error) {
+			if n < 0 {
+				return 0, errors.New("negative")
+			}
+			return 1000 * n, nil
+		})
+		require.ErrorContains(t, table.Prepare(ctx, store, next), "negative")
+		require.NoError(t, txn.Update(ctx, store, func(tx *txn.Tx) error {
+			next.Put(tx, 260, 1)
+			next.Put(tx, 261, 2)
+			return nil
+		}))
+		require.NoError(t, table.Prepare(ctx, store, next))
+		for key, want := range map[int]int{260: 1, 261: 2} {
+			got, err := next.On(store).Get(ctx, key)
 			require.NoError(t, err)
 			require.Equal(t, want, got)
 		}
