@@ -9,7 +9,6 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/bench/load"
 	"github.com/ledgerkv/ledgerkv/internal/benchclient"
-	"github.com/ledgerkv/ledgerkv/internal/node/replica"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -135,10 +134,10 @@ func getInto(ctx context.Context, store *kv.Store, op *load.Op, level kv.ReadLev
 func (e *embedded) log(ctx context.Context, g group, op *load.Op) (load.Done, error) {
 	switch op.Kind {
 	case load.Append:
-		_, err := g.Append(ctx, replica.AppendOptions(node.AppendOptions{}), op.Value)
+		_, err := g.Append(ctx, node.AppendOptions{}, op.Value)
 		return load.Done{Items: 1, Bytes: len(op.Value)}, err
 	case load.AppendLeader:
-		_, err := g.Append(ctx, replica.AppendOptions(node.AppendOptions{Ack: node.AckLeader}), op.Value)
+		_, err := g.Append(ctx, node.AppendOptions{Ack: node.AckLeader}, op.Value)
 		return load.Done{Items: 1, Bytes: len(op.Value)}, err
 	case load.Tail:
 		return e.tail(ctx, g, op)
@@ -151,7 +150,7 @@ func (e *embedded) log(ctx context.Context, g group, op *load.Op) (load.Done, er
 
 // tail appends an entry and waits until it can be read from a follower.
 func (e *embedded) tail(ctx context.Context, g group, op *load.Op) (load.Done, error) {
-	at, err := g.Append(ctx, replica.AppendOptions(node.AppendOptions{}), op.Value)
+	at, err := g.Append(ctx, node.AppendOptions{}, op.Value)
 	if err != nil {
 		return load.Done{}, err
 	}
@@ -168,7 +167,7 @@ func (e *embedded) tail(ctx context.Context, g group, op *load.Op) (load.Done, e
 
 // scanner is a caller's reader of a log.
 type scanner struct {
-	of     *replica.Group
+	of     *node.Group
 	reader *ledger.Reader
 	recs   []ledger.Record
 }

@@ -9,8 +9,6 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
 	"github.com/ledgerkv/ledgerkv/internal/harness/testproc"
-	"github.com/ledgerkv/ledgerkv/internal/node/bridge"
-	"github.com/ledgerkv/ledgerkv/internal/node/replica"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
 	"github.com/ledgerkv/ledgerkv/kv/server"
@@ -68,7 +66,7 @@ type member struct {
 
 // group is a replica, with its store unless it is a log.
 type group struct {
-	*replica.Group
+	*node.Group
 	store *kv.Store
 }
 
@@ -132,7 +130,7 @@ func openMember(s spec) (m *member, err error) {
 		if g.Err != nil {
 			return nil, errors.Join(g.Err, m.close())
 		}
-		m.groups = append(m.groups, group{Group: bridge.Group(g.Group), store: g.Store})
+		m.groups = append(m.groups, group{Group: g.Group, store: g.Store})
 	}
 	return m, nil
 }
