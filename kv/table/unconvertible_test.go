@@ -87,25 +87,28 @@ func TestTheNewVersionReplacesTheRowAtWhichItsConversionHasStopped(t *testing.T)
 
 func TestTheNewVersionReplacesTwoAdjacentRowsThatItCannotConvert(t *testing.T) {
 	onStore(t, func(t *testing.T, ctx context.Context, store *kv.Store) {
+		declare := func() *table.Table[int, int] {
+			numbers := table.New[int, int]("numbers")
+			table.UniqueIndex(numbers, "value", func(n int) int { return n })
+			return numbers
+		}
 		values := make([]int, 262)
-		values[260] = -1
-		values[261] = -1
-		_, err := table.New[int, int]("numbers").On(store).Load(ctx, slices.All(values), table.BulkOptions{})
+		for i := range values {
+			values[i] = i
+		}
+		values[260] = -7
+		values[261] = -8
+		_, err := declare().On(store).Load(ctx, slices.All(values), table.BulkOptions{})
 		require.NoError(t, err)
-		next := table.Convert(table.New[int, int]("numbers"), "scale", func(_, n int) (int, error) {
-			if n < 0 {
-				return 0, errors.New("negative")
-			}
-			return 1000 * n, nil
-		})
-		require.ErrorContains(t, table.Prepare(ctx, store, next), "negative")
+		next := table.Convert(declare(), "scale", func(_, n int) (int, error) { return 1000 * max(n, -n), nil })
+		requireDuplicate(t, table.Prepare(ctx, store, next), 7, 260)
 		require.NoError(t, txn.Update(ctx, store, func(tx *txn.Tx) error {
-			next.Put(tx, 260, 1)
-			next.Put(tx, 261, 2)
+			next.Put(tx, 260, 7001)
+			next.Put(tx, 261, 8001)
 			return nil
 		}))
 		require.NoError(t, table.Prepare(ctx, store, next))
-		for key, want := range map[int]int{260: 1, 261: 2} {
+		for key, want := range map[int]int{260: 7001, 261: 8001} {
 			got, err := next.On(store).Get(ctx, key)
 			require.NoError(t, err)
 			require.Equal(t, want, got)
