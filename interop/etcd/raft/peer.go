@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	stdlog "log"
+	"time"
 
 	"go.etcd.io/raft/v3"
 	etcd "go.etcd.io/raft/v3/raftpb"
@@ -62,6 +63,9 @@ type standing struct {
 // tick is the interval between ticks, by which our timeouts are converted to numbers of ticks.
 const tick = ours.DefaultHeartbeatInterval / 5
 
+// electionTimeout is the default of the core.
+const electionTimeout = 500 * time.Millisecond
+
 // newPeer starts an etcd/raft node from our durable state, with settings equivalent to ours.
 func newPeer(cfg ours.Config, at ours.Restart, entries []ours.Entry) (*peer, error) {
 	n := namesOf(at.Base.Configuration)
@@ -70,7 +74,7 @@ func newPeer(cfg ours.Config, at ours.Restart, entries []ours.Entry) (*peer, err
 		return nil, err
 	}
 	node, err := raft.NewRawNode(&raft.Config{
-		ID: n.number(cfg.ID), ElectionTick: int(ours.DefaultElectionTimeout / tick),
+		ID: n.number(cfg.ID), ElectionTick: int(electionTimeout / tick),
 		HeartbeatTick: int(ours.DefaultHeartbeatInterval / tick),
 		Storage:       l, AsyncStorageWrites: true, MaxSizePerMsg: cfg.MaxAppendBytes, MaxCommittedSizePerReady: 1 << 20,
 		MaxInflightMsgs: cfg.MaxInflightMessages, CheckQuorum: true, PreVote: true, DisableProposalForwarding: true,

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/client"
+	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/table"
 )
 
@@ -69,7 +70,7 @@ func verify(ctx context.Context, c *client.Client, count int) {
 		}
 		rows++
 	}
-	page, err := c.ReadStream(ctx, "placed", client.StreamReadOptions{})
+	page, err := c.ReadStream(ctx, "placed", model.StreamReadOptions{})
 	check(err)
 	if rows != count || len(page.Messages) != count {
 		log.Fatalf("expected %d orders, found %d rows and %d messages", count, rows, len(page.Messages))
