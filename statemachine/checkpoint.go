@@ -8,10 +8,14 @@ type Checkpointer interface {
 	// PrefersCheckpoint reports whether the machine is large enough for a checkpoint. It must be fast.
 	PrefersCheckpoint(m Machine) bool
 	// Checkpoint durably stores a state of the machine in dir, an empty directory that is renamed
-	// afterwards. The state includes at least the entries that were applied before the call, and must
-	// survive Factory.Drop. Checkpoint returns its applied index, and roughly the size of its snapshot.
-	// After an error, the node removes dir and makes a full snapshot. It does not log
-	// errors.ErrUnsupported.
+	// afterwards. The state must survive Factory.Drop. Checkpoint returns its applied index, and roughly
+	// the size of its snapshot. After an error, the node removes dir and makes a full snapshot. It does
+	// not log errors.ErrUnsupported.
+	//
+	// The state may be older than the call, but includes at least the entries that were applied before
+	// the previous call for this machine. So the node calls twice if it needs a certain entry. If entries
+	// were applied since the machine's previous checkpoint or full snapshot, the state is newer than that.
+	// The node then calls Machine.Flush only if Machine.Durable is below the returned index.
 	Checkpoint(m Machine, dir string) (applied Index, bytes uint64, err error)
 	// OpenCheckpoint returns the snapshot of the state in dir, and modifies nothing. Any error but
 	// ErrNoSpace, including those of the snapshot, means that the checkpoint is damaged.

@@ -181,7 +181,7 @@ func (s *applyState) advance() (more bool) {
 	}
 	limit, applied := raft.Index(s.progress.applyLimit.Load()), raft.Index(s.progress.applied.Load())
 	if limit <= applied {
-		if s.r.wantsSnapshot() || s.snapshots.dueEarly() {
+		if s.r.wantsSnapshot() || s.r.dueEarly() {
 			s.maybeSnapshot()
 		}
 		return false

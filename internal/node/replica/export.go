@@ -130,7 +130,7 @@ func (e *replicaExport) NewSnapshot(ctx context.Context) (*snapshot.Reader, erro
 func (k *snapshotInProgress) outdated() bool {
 	r := k.replica
 	return r.snapshots.exports.Load() > 0 && !k.forExport && k.made == nil &&
-		uint64(k.index) < r.progress.applied.Load()
+		uint64(k.begun.ID.Index) < r.progress.applied.Load()
 }
 
 // appliedBytes returns a number that changes whenever a replica of this node applies an entry.

@@ -93,7 +93,7 @@ func (ms *machineSet) load(dir string) error {
 	ms.add(machine)
 	for _, meta := range fitting {
 		if meta.Base.ID.Index <= applied {
-			ms.snapshots.note(meta.Base)
+			ms.snapshots.note(meta.Base, meta.Base)
 			ms.r.loadShrunk()
 			break
 		}

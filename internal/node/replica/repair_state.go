@@ -150,6 +150,9 @@ func (ms *machineSet) replayInto(next *installedMachine, from raft.Base, pause f
 			err = errClosing
 		}
 	}
+	if err == nil { // The log may be trimmed up to the newest snapshot, even if that is damaged and from is older.
+		err = flushUpTo(next.machine, ms.snapshots.newest().index)
+	}
 	if err != nil {
 		return errors.Join(err, ms.close(next.machine))
 	}

@@ -116,10 +116,14 @@ func (c *cleanup) planStore(wall time.Time, store mover) {
 	// Without a continuous archive, undo and the next backup have only the log, however much is written in a day.
 	bySize := r.Node.Self.Archived.Load()
 
-	grown := bySize && r.progress.appliedEnd.Load() >= last.end+interval && last.time <= busySince
+	grown := bySize && r.progress.appliedEnd.Load() >= last.begunEnd+interval && last.time <= busySince
 	aged := written > last.index && c.old.snapshot > last.index+1
 	if (grown || aged) && opts.SnapshotsEarly() && !r.NoSpace() {
-		r.snapshots.dueAt.Store(uint64(last.index + 1))
+		needed := last.index + 1
+		if aged {
+			needed = min(written, c.old.snapshot-1)
+		}
+		r.snapshots.dueAt.Raise(uint64(needed))
 		r.Node.applier.work.add(r)
 	}
 

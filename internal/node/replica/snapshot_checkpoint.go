@@ -84,10 +84,13 @@ func (s *applyState) mayCheckpoint(base raft.Base, wanted bool) bool {
 	return !wanted && !peerWaits && s.snapshots.exports.Load() == 0
 }
 
-// checkpoint tries to complete a snapshot as a checkpoint, which may end at a later entry.
+// checkpoint tries to complete a snapshot as a checkpoint, which may end at an earlier or a later entry.
 func (m *snapshots) checkpoint(k *snapshotInProgress) (made bool) {
 	r := k.replica
-	meta, err := r.snapshots.store.CreateCheckpoint(k.machine, r.Ledger.BaseAt)
+	meta, err := r.snapshots.store.CreateCheckpoint(k.machine, r.checkpointBase)
+	if errors.Is(err, errCheckpointTooOld) { // The next one includes the entry at which this one was begun.
+		meta, err = r.snapshots.store.CreateCheckpoint(k.machine, r.checkpointBase)
+	}
 	if err != nil {
 		if !errors.Is(err, errors.ErrUnsupported) {
 			r.Log.Warn("a checkpoint could not be made; making a full snapshot instead", "err", err)
@@ -97,4 +100,19 @@ func (m *snapshots) checkpoint(k *snapshotInProgress) (made bool) {
 	r.snapshots.hadCheckpoint.Store(true)
 	m.stored(k, meta)
 	return true
+}
+
+var errCheckpointTooOld = errors.New("it ends at an entry that is too old for a checkpoint")
+
+// checkpointBase returns the base of a checkpoint that ends at index. It repeats the checks that the applier has made
+// for the entry at which the checkpoint was begun, because the checkpoint may lag behind that.
+func (r *Replica) checkpointBase(index raft.Index) (raft.Base, error) {
+	if index == 0 {
+		return raft.Base{}, errCheckpointTooOld
+	}
+	base, err := r.Ledger.BaseAt(index)
+	if err == nil && (len(base.Configuration.Members) == 0 || base.Format < checkpointFormat) {
+		return raft.Base{}, errCheckpointTooOld
+	}
+	return base, err
 }

@@ -16,6 +16,10 @@ type snapshotEnd struct {
 	// bytes is how much the snapshot holds.
 	bytes      uint64
 	checkpoint bool
+	// begunIndex and begunEnd are like index and end, for the entry at which the snapshot was begun. They are higher
+	// for a checkpoint that lags. Intervals count from there, or a lag of one interval would always make the next due.
+	begunIndex raft.Index
+	begunEnd   uint64
 }
 
 // newest returns where the newest snapshot ends, or zero if there is none.
@@ -26,10 +30,13 @@ func (s *snapshotState) newest() snapshotEnd {
 	return snapshotEnd{}
 }
 
-// note records that this replica can start again from a snapshot. An older one changes
-// nothing.
-func (s *snapshotState) note(b raft.Base) {
-	next := &snapshotEnd{index: b.ID.Index, end: uint64(b.Position), time: b.LogTime}
+// note records that this replica can start again from a snapshot that ends at b, and was begun at begun. An older one
+// changes nothing. REQUIRES: the machine is durable up to b, because the log may now be trimmed up to there.
+func (s *snapshotState) note(b, begun raft.Base) {
+	next := &snapshotEnd{
+		index: b.ID.Index, end: uint64(b.Position), time: b.LogTime,
+		begunIndex: max(b.ID.Index, begun.ID.Index), begunEnd: uint64(max(b.Position, begun.Position)),
+	}
 	for _, meta := range s.store.List() {
 		if meta.Base.ID == b.ID {
 			next.bytes = meta.Bytes
@@ -45,7 +52,7 @@ func (s *snapshotState) note(b raft.Base) {
 	}
 }
 
-// maybeSnapshot begins a snapshot when the log has grown enough since the last one
+// maybeSnapshot begins a snapshot when the log has grown enough since the last one was begun
 // (GroupOptions.ImageEveryBytes).
 func (s *applyState) maybeSnapshot() {
 	if s.machine == nil || s.snapshots.lostState.Load() != nil || s.snapshots.inProgress.Load() || s.r.Failed() {
@@ -56,8 +63,7 @@ func (s *applyState) maybeSnapshot() {
 	}
 	applied := s.progress.applied.Load()
 	last, opts := s.snapshots.newest(), s.r.liveOpts.Load()
-	due := applied-uint64(last.index) >= opts.ImageEveryEntries || s.hasGrown(last, opts)
-	due = due || s.r.reliefNeedsSnapshot() || s.snapshots.dueEarly()
+	due := applied-uint64(last.begunIndex) >= opts.ImageEveryEntries || s.hasGrown(last, opts) || s.r.dueEarly()
 	wanted := s.r.wantsSnapshot() && applied > 0
 	if !wanted && (!due || applied == uint64(last.index)) {
 		return
@@ -69,19 +75,26 @@ func (s *applyState) maybeSnapshot() {
 	}
 	s.snapshots.wanted.Store(false)
 	if err == nil {
-		err = s.beginSnapshot(base, due && s.mayCheckpoint(base, wanted))
+		mayCheckpoint := due && s.mayCheckpoint(base, wanted)
+		if wanted && mayCheckpoint { // It stands in for a full snapshot, which would include this entry.
+			s.snapshots.dueAt.Raise(applied)
+		}
+		err = s.beginSnapshot(base, mayCheckpoint)
 	}
 	if err != nil {
 		s.snapshots.noteFailure(err)
 	}
 }
 
-// dueEarly reports whether the cleanup waits for a snapshot.
-func (s *snapshotState) dueEarly() bool { return uint64(s.newest().index) < s.dueAt.Load() }
+// dueEarly reports whether something waits for a snapshot that includes a certain entry. If a checkpoint lags behind
+// that entry, the next one is due at once, and includes it (statemachine.Checkpointer). Any goroutine.
+func (r *Replica) dueEarly() bool {
+	return uint64(r.snapshots.newest().index) < r.snapshots.dueAt.Load() || r.reliefNeedsSnapshot()
+}
 
 // hasGrown reports whether the log has grown enough for the snapshot after last.
 func (s *applyState) hasGrown(last snapshotEnd, opts *config.GroupOptions) bool {
-	grown, interval := s.progress.appliedEnd.Load()-last.end, last.interval(opts)
+	grown, interval := s.progress.appliedEnd.Load()-last.begunEnd, last.interval(opts)
 	switch {
 	case grown >= interval:
 		return true
@@ -93,7 +106,7 @@ func (s *applyState) hasGrown(last snapshotEnd, opts *config.GroupOptions) bool 
 	voters := s.r.configuration.Load().Configuration.Voters()
 	slices.Sort(voters)
 	rank := slices.Index(voters, s.r.Node.ID())
-	return rank >= 0 && len(voters) > 1 && grown >= untilSnapshotSlot(last.end, interval, rank, len(voters))
+	return rank >= 0 && len(voters) > 1 && grown >= untilSnapshotSlot(last.begunEnd, interval, rank, len(voters))
 }
 
 // untilSnapshotSlot returns how far the log grows from a position until a voter's next turn to take a snapshot.

@@ -312,7 +312,7 @@ func (s *applyState) useMachine(next *installedMachine) {
 	old := s.snapshots.current.Swap(&currentMachine{next.machine, next.place})
 	s.displaced.Store(nil)
 	if !next.replayed {
-		s.snapshots.note(next.base)
+		s.snapshots.note(next.base, next.base)
 	}
 	if old.place != next.place && old.place != (statemachine.Place{}) {
 		s.r.Node.snapshots.tell(closeReplaced{s.r, old})

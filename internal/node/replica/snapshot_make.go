@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/node/loop"
 	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/node/model"
 	"github.com/ledgerkv/ledgerkv/raft"
@@ -20,7 +21,8 @@ import (
 //     state (statemachine.Image) between two batches, so that the snapshot ends at an entry.
 //  2. The snapshots loop writes that state to disk, one chunk per turn (writeNext), or makes a
 //     checkpoint instead (snapshot_checkpoint.go).
-//  3. It flushes the state machine, too. From then on the replica can start without the log below.
+//  3. It flushes the state machine, unless that is durable up to the snapshot. From then on the replica
+//     can start without the log below.
 //  4. The Raft loop removes that part of the log, as far as retention allows (freeLog).
 
 // snapshotState is a replica's part in making, sending and installing snapshots. The applier, the
@@ -39,8 +41,8 @@ type snapshotState struct {
 	current atomic.Pointer[currentMachine]
 	// inProgress: a snapshot is being written. wanted: a full one is needed though none is due.
 	inProgress, wanted atomic.Bool
-	// dueAt is an entry that the newest snapshot should include (retention_cleanup.go).
-	dueAt atomic.Uint64
+	// dueAt is an entry that the newest snapshot should include (dueEarly). Any goroutine.
+	dueAt loop.Watermark
 	// failed: the last attempt has failed. hadCheckpoint: store has held a checkpoint since it was opened.
 	failed, hadCheckpoint atomic.Bool
 	// peerWaitsUntil is when a peer's last request for a full snapshot expires, a raft.Monotonic, or 0.
@@ -89,7 +91,7 @@ type snapshotInProgress struct {
 	machine statemachine.Machine
 	source  statemachine.Image
 	writer  *snapshot.Writer
-	// made is set once the snapshot is durable. Then the state machine has to be flushed.
+	// made is set once the snapshot is durable. Then the state machine has to be durable up to there, too.
 	made *snapshot.Meta
 	// bytes is how much of the present stretch is written, and spent how long that took. Nothing is
 	// written before resume.
@@ -99,8 +101,9 @@ type snapshotInProgress struct {
 	// pace is where the log ended when the snapshot began, plus the bytes of the snapshot that were
 	// written since. If the log now ends beyond that, it grows faster than the snapshot is written.
 	pace uint64
-	// index is the last entry in the snapshot. forExport means that an export was waiting when it began.
-	index     raft.Index
+	// begun is the last entry that was applied when the snapshot began. Only a checkpoint can end at another.
+	begun raft.Base
+	// forExport means that an export was waiting when it began.
 	forExport bool
 	// nodeApplied is Runtime.appliedBytes at the start of the current stretch, if an export was waiting then.
 	nodeApplied uint64
@@ -176,7 +179,7 @@ func (m *snapshots) writeNext(k *snapshotInProgress) (more bool) {
 			return false
 		}
 	}
-	err := k.machine.Flush()
+	err := flushUpTo(k.machine, k.made.Base.ID.Index)
 	if errors.Is(err, statemachine.ErrFailed) && !k.replica.repairEngine(err) {
 		k.replica.fail(err)
 	}
@@ -190,6 +193,15 @@ func (m *snapshots) writeNext(k *snapshotInProgress) (more bool) {
 	}
 	m.endWriting(k)
 	return false
+}
+
+// flushUpTo makes a machine durable up to an entry that it has applied. It avoids a flush if it can, because that
+// would also write the later entries, which a machine may be holding back until their history has expired.
+func flushUpTo(machine statemachine.Machine, index raft.Index) error {
+	if machine.Durable() >= index {
+		return nil
+	}
+	return machine.Flush()
 }
 
 // endWriting releases the source of a snapshot, and lets the next one begin.
@@ -248,7 +260,7 @@ func (m *snapshots) removeOldSnapshots(r *Replica, b raft.Base) {
 // snapshotDurable lets the log below a snapshot be removed: snapshot and state machine are durable.
 func (m *snapshots) snapshotDurable(k *snapshotInProgress) {
 	r, base := k.replica, k.made.Base
-	r.snapshots.note(base)
+	r.snapshots.note(base, k.begun)
 	if k.made.Checkpoint {
 		m.removeLargeSnapshots(r)
 	} else {
@@ -296,8 +308,8 @@ func (s *applyState) beginSnapshot(base raft.Base, mayCheckpoint bool) error {
 func (m *snapshots) startWriting(
 	machine statemachine.Machine, image statemachine.Image, base raft.Base, r *Replica, mayCheckpoint bool,
 ) {
-	k := &snapshotInProgress{replica: r, machine: machine, source: image, pace: uint64(base.Position)}
-	k.index, k.forExport = base.ID.Index, r.snapshots.exports.Load() > 0
+	k := &snapshotInProgress{replica: r, machine: machine, source: image, begun: base, pace: uint64(base.Position)}
+	k.forExport = r.snapshots.exports.Load() > 0
 	if m.closing {
 		m.endWriting(k)
 		return

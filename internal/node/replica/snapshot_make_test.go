@@ -312,7 +312,7 @@ func TestAnExportWaitsForOneSnapshotThatPausesOnlyForWrites(t *testing.T) {
 	h.settle()
 	require.Equal(t, []int{2, 5}, []int{machine.begun, written}, "its replacement runs until there is a write")
 	require.Equal(t, 1, machine.open)
-	needed := h.snapshots.inProgress[0].index
+	needed := h.snapshots.inProgress[0].begun.ID.Index
 
 	h.clock.Now += pauseFactor * time.Millisecond
 	h.runTick()
