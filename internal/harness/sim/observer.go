@@ -39,9 +39,9 @@ type meter interface {
 // Delivered implements meter.
 func (o *observer) Delivered(peer raft.NodeID) uint64 { return o.Transport.(meter).Delivered(peer) }
 
-// RoundTrip implements meter.
+// RoundTrip implements meter. Peers without a path count as near, so that leaders gather their batches as on a LAN.
 func (o *observer) RoundTrip(peer raft.NodeID) time.Duration {
-	return o.Transport.(meter).RoundTrip(peer)
+	return max(o.Transport.(meter).RoundTrip(peer), time.Nanosecond)
 }
 
 // ballot identifies the one vote that a node may cast in a term of a group.

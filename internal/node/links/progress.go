@@ -29,8 +29,8 @@ func (p *Links) Delivered(peer raft.NodeID) uint64 {
 	return 0
 }
 
-// roundTrip returns the shortest recent round trip to a peer, or 0 if it is unknown. Any goroutine.
-func (p *Links) roundTrip(peer raft.NodeID) time.Duration {
+// RoundTrip returns the shortest recent round trip to a peer, or 0 if it is unknown. Any goroutine.
+func (p *Links) RoundTrip(peer raft.NodeID) time.Duration {
 	if t, ok := p.Transport.(roundTripMeter); ok {
 		return t.RoundTrip(peer)
 	}
@@ -40,7 +40,7 @@ func (p *Links) roundTrip(peer raft.NodeID) time.Duration {
 // LongestRoundTrip returns the round trip to the most distant peer, or 0 if none is known. Any goroutine.
 func (p *Links) LongestRoundTrip() (longest time.Duration) {
 	for _, x := range p.table.Load().order {
-		longest = max(longest, p.roundTrip(x.id))
+		longest = max(longest, p.RoundTrip(x.id))
 	}
 	return longest
 }

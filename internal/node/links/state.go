@@ -14,7 +14,7 @@ import (
 func (p *Links) States() []model.PeerState {
 	var all []model.PeerState
 	for _, x := range p.table.Load().order {
-		s := model.PeerState{ID: x.id, Addresses: slices.Clone(x.addresses), RoundTrip: p.roundTrip(x.id)}
+		s := model.PeerState{ID: x.id, Addresses: slices.Clone(x.addresses), RoundTrip: p.RoundTrip(x.id)}
 		if heard, now := x.lastContact.Load(), p.node.CurrentTick(); heard < now {
 			s.Silent = time.Duration(now-heard) * p.node.Opts.TickInterval
 		}

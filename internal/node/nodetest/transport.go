@@ -2,6 +2,7 @@ package nodetest
 
 import (
 	"encoding/binary"
+	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/cluster/codec"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/identity"
@@ -17,7 +18,12 @@ type Transport struct {
 	transport.Transport
 	// Handler is that of the node which has started the transport.
 	Handler transport.Handler
+	// RoundTrips are those that the transport has measured.
+	RoundTrips map[raft.NodeID]time.Duration
 }
+
+// RoundTrip returns the round trip to a peer, or 0 if it is unknown.
+func (t *Transport) RoundTrip(peer raft.NodeID) time.Duration { return t.RoundTrips[peer] }
 
 // Start records the handler.
 func (t *Transport) Start(_ transport.Hello, h transport.Handler) error {

@@ -108,9 +108,6 @@ func (g *Group) start(
 		return nil, err
 	}
 	if wake {
-		if r.yield.concurrentWriters.Load() {
-			r.yield.yieldToCallers()
-		}
 		r.raftLoop.work.Add(r)
 	}
 	return p, nil

@@ -278,6 +278,8 @@ func (s *applyState) applyBatch(limit raft.Index) (raft.Index, error) {
 	}
 	s.r.noteAuth(before)
 	s.progress.noteFloor(s.machine, end.ID.Index)
+	s.r.proposals.BeginWaking()
+	defer s.r.proposals.EndWaking()
 	s.progress.applied.Raise(uint64(end.ID.Index))
 	s.progress.appliedEnd.Raise(uint64(end.Position) + uint64(len(end.Raw)))
 	s.completeBatch(b, end.ID.Index)
@@ -351,6 +353,8 @@ func (s *applyState) completeReplaced(term raft.Term) {
 func (s *applyState) completeLog(limit raft.Index) error {
 	s.answering.Store(true)
 	defer s.answering.Store(false)
+	s.r.proposals.BeginWaking()
+	defer s.r.proposals.EndWaking()
 	s.progress.applied.Raise(uint64(limit))
 	s.done = s.waiting.TakeUpTo(limit, s.done[:0])
 	for _, w := range s.done {

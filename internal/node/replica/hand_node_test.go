@@ -27,6 +27,7 @@ type handNode struct {
 	*wholeNode
 	// receiver takes what a transport would bring.
 	receiver transport.Handler
+	wire     *nodetest.Transport
 	t        *testing.T
 	disk     *disk.Disk
 	clock    *nodetest.Clock
@@ -74,6 +75,7 @@ func (h *handNode) open(size int, g config.GroupOptions, join bool) {
 	n.WakeLoops()
 	h.wholeNode = n
 	h.receiver = wire.Handler
+	h.wire = wire
 	h.r = group.r
 }
 

@@ -53,6 +53,8 @@ func TestTheDiskFillsDuringAnAppend(t *testing.T) {
 	h.submit(body)
 	h.raftLoops[0].loop.Turn()
 	h.syncer.Loop.Turn()
+	h.raftLoops[0].loop.Turn()
+	h.applier.loop.Turn()
 	p := h.submit(body)
 	h.clock.OnWall = func() {
 		h.disk.SetCapacity(h.disk.Used())

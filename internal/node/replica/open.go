@@ -79,6 +79,7 @@ func (n *Runtime) openReplica(opts config.GroupOptions) (*Replica, error) {
 	r.ownApplier = n.newOwnApplier(&opts)
 	r.lease.until.Store(int64(noLease))
 	r.proposals.Limit, r.inbox.limit = opts.QueueBytes, 2*config.MaxInflightBytes
+	r.proposals.Wake = func() { r.raftLoop.work.Add(r) }
 	lo := n.LedgerOptions(opts, r.Log)
 	lo.Progress, lo.Damage = logProgress{r}, logDamage{r}
 	if opts.Factory != nil { // each snapshot frees this much of the log at once, and the log needs it again

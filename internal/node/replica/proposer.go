@@ -34,24 +34,27 @@ type proposer struct {
 	forwardedTo uint64
 	// forwarders has the last entry that each follower has forwarded, until that follower has acknowledged it.
 	forwarders map[raft.NodeID]raft.Index
-	// holdUntil is the syncer's turn until which proposals may wait for the last batch to commit.
+	// holdUntil is the syncer's turn until which proposals may wait for the last batch to commit. It is 0 if no
+	// caller of that batch waits for a quorum.
 	holdUntil uint64
-	timer     request.BatchTimer
-	sequences request.SequenceTips
-	entries   []raft.Entry // scratch
+	// gatherUntil is when the queued proposals stop gathering, or 0 if they have not begun to.
+	gatherUntil raft.Monotonic
+	timer       request.BatchTimer
+	sequences   request.SequenceTips
+	entries     []raft.Entry // scratch
 }
 
 // publishWaiters hands the proposals that were just appended to the applier.
 func (pr *proposer) publishWaiters() {
-	if len(pr.newWaiters) > 0 || len(pr.leaderAcks) > 0 {
-		pr.r.yield.concurrentWriters.Store(pr.r.waiting.Add(pr.newWaiters)+len(pr.leaderAcks) > 1)
+	if len(pr.newWaiters) > 0 {
+		pr.r.waiting.Add(pr.newWaiters)
 		pr.newWaiters = pr.newWaiters[:0]
 	}
 }
 
 // take proposes what is queued. While the other loops are behind, proposals stay queued;
 // the queue is bounded, and progress wakes the Raft loop. On a full disk they are refused.
-func (pr *proposer) take() (more bool) {
+func (pr *proposer) take(now raft.Monotonic) (more bool) {
 	if pr.queue.Empty() {
 		return false
 	}
@@ -60,13 +63,15 @@ func (pr *proposer) take() (more bool) {
 		return false
 	}
 	if !pr.driver.leads() {
+		pr.gatherUntil = 0
 		request.FailAll(pr.queue.Take(math.MaxUint64, math.MaxUint32),
 			&raft.NotLeaderError{Leader: pr.r.roles.load().Leader})
 		return false
 	}
-	if pr.writer.overloaded() || pr.awaitsLargerBatch() {
+	if pr.writer.overloaded() || pr.awaitsLargerBatch(now) {
 		return false
 	}
+	pr.gatherUntil = 0
 	pr.r.driver.maintenance.joinWrite()
 	room, largest := max(turnBytes, uint64(pr.queue.FirstSize())), uint32(math.MaxUint32)
 	if pr.ledger.Room(0) < math.MaxInt64 { // the disk is full
@@ -88,51 +93,6 @@ func (pr *proposer) take() (more bool) {
 	pr.r.space.full.Store(true) // the ticker has the provisioner try again
 	pr.refuse(pr.refuseOutOfOrder(pr.queue.Take(math.MaxUint64, math.MaxUint32)), pr.r.noSpaceError())
 	return false
-}
-
-// awaitsLargerBatch reports whether the queued proposals wait for more. They may miss a flush that way, which on a
-// slow disk costs more than any batch saves.
-func (pr *proposer) awaitsLargerBatch() bool {
-	if pr.r.Node.syncer.Disk.FlushTime() >= raft.DefaultStallTimeout {
-		return false
-	}
-	return !pr.queue.AtLeast(pr.entriesInFlight()) || pr.holdBack()
-}
-
-// entriesInFlight returns the number of entries that are neither durable here nor committed. While
-// there are more of them than queued proposals, the proposals wait: the next flush begins only
-// after the current one, and a larger batch costs the same message and flush. A lone writer never
-// waits, and no proposal is held back for a peer or for space on a full disk.
-func (pr *proposer) entriesInFlight() uint64 {
-	last := uint64(pr.ledger.Last().Index)
-	if pr.r.space.full.Load() {
-		return 0
-	}
-	return last - min(last, max(pr.progress.synced.Load(), pr.progress.commit.Load()))
-}
-
-const (
-	// smallBatch is the number of proposals below which a batch's fixed costs dominate.
-	smallBatch = 32
-	// holdTurns bounds how many turns of the syncer holdBack lasts after a batch.
-	holdTurns = 8
-)
-
-// holdBack reports whether a small batch is to wait for the previous one to commit, and arranges
-// for the Raft loop to be woken if so. Groups that share the syncer's flushes each get a fraction of
-// the proposals, but pay in full for each batch: messages, wake-ups and a write on every replica.
-// The wait ends early when the syncer no longer has several groups to flush, and after holdTurns,
-// so its length depends on the local disk and not on the distance to the peers.
-func (pr *proposer) holdBack() bool {
-	s := pr.r.Node.syncer
-	if !s.Shared.Load() || s.Turns.Load() >= pr.holdUntil || pr.r.space.full.Load() {
-		return false
-	}
-	if pr.progress.commit.Load() >= uint64(pr.ledger.Last().Index) || pr.queue.AtLeast(smallBatch) {
-		return false
-	}
-	pr.r.writes.Wake() // the syncer wakes the Raft loop after its next turn
-	return true
 }
 
 // noteAck has the commit index announced if a follower acknowledges entries that it may have forwarded. It could not be

@@ -157,7 +157,7 @@ func (d *driver) turn() (more bool) {
 	d.rounds.start(now)
 	d.restAfterReads(now)
 	d.format.reachBase()
-	more = d.proposer.take()
+	more = d.proposer.take(now)
 	d.takeOutput(nil, nil)
 	d.rounds.publishLease()
 	d.proposer.answerVoters(now)

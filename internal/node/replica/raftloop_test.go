@@ -103,7 +103,7 @@ func TestAReplacedProposalIsNotSentToItself(t *testing.T) {
 	}
 }
 
-// While entries are being flushed, proposals gather until they are as many, or the flush is over.
+// While entries are being flushed, proposals gather until they are as many, or the entries are applied.
 func TestProposalsGatherDuringAFlush(t *testing.T) {
 	h := newHandNode(t, 1, nodetest.Log())
 	h.lead()
@@ -123,7 +123,9 @@ func TestProposalsGatherDuringAFlush(t *testing.T) {
 	require.Equal(t, 4, submitted(1), "the owner is woken when there are enough")
 	require.Equal(t, 4, submitted(3))
 	h.syncer.Loop.Turn()
-	require.Equal(t, 7, submitted(0), "the flush is over")
+	require.Equal(t, 4, submitted(0), "the flush is over")
+	h.applier.loop.Turn()
+	require.Equal(t, 7, submitted(0), "the entries are applied")
 }
 
 // While a read round is under way, reads gather until they are as many as wait for it, or it is

@@ -7,7 +7,7 @@ import (
 )
 
 const (
-	// slowNetwork is the round trip time from which waiting for a round costs more than sending another.
+	// slowNetwork is the round trip time from which waiting for a round or a commit costs more than sending another.
 	slowNetwork = 500 * time.Microsecond
 	// roundTripMemory is how long a measured round trip counts.
 	roundTripMemory = 10 * time.Second

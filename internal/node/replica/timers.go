@@ -57,7 +57,7 @@ func (d *driver) announceCommit() {
 
 // nextTimer returns when runTimers has something to do again.
 func (d *driver) nextTimer(now raft.Monotonic) raft.Monotonic {
-	return max(min(d.nextReplicaTimer(), d.maintenance.due()), now)
+	return max(min(d.nextReplicaTimer(), d.maintenance.due(), d.proposer.gatherDue(now)), now)
 }
 
 // nextReplicaTimer returns when the next timer is due that is not a Maintainer's.

@@ -14,18 +14,16 @@ const (
 	maxNoYield = 10 * time.Second
 )
 
-// batchYield lets a replica's concurrent callers form batches. Any goroutine.
+// batchYield lets a replica's concurrent readers form batches. Any goroutine.
 type batchYield struct {
 	node *Runtime
-	// concurrentWriters: at the Raft loop's last turn several proposals waited for their outcome.
-	concurrentWriters atomic.Bool
 	// notBefore is when callers may yield again, a raft.Monotonic.
 	notBefore atomic.Int64
 }
 
-// yieldToCallers lets other goroutines run before the Raft loop is woken for the first proposal or read of a
+// yieldToCallers lets other goroutines run before the Raft loop is woken for the first read of a
 // batch. Callers that were answered together wake up together and are about to ask again. A batch
-// of one ahead of theirs would cost its own messages, and for a proposal a flush on every replica.
+// of one ahead of theirs would cost its own messages.
 // The request is already queued, so any other wake-up of the Raft loop picks it up. If a yield is slow
 // because other goroutines are computing, yielding is disabled for a hundred times as long, 10 s at
 // most.

@@ -33,6 +33,9 @@ type Pending struct {
 	// queue.mu guards, is set while it is still in that queue.
 	queue  *Queue
 	queued bool
+	// blocked is set while the caller of a queued proposal is in Wait. If Complete clears it, the caller counts as
+	// waking, and ends that.
+	blocked atomic.Bool
 	// Call is set for a proposal that this replica has forwarded to the leader. RemoteCaller is set
 	// for one that another node has forwarded to this leader; that node gets the outcome. Both are nil
 	// for a local caller on the leader.
@@ -105,6 +108,12 @@ func (p *Pending) Complete(out model.Proposed, err error) {
 		p.Sequence.noteOutcome(p.Order.number, out.Ack, err)
 	}
 	p.out, p.err = out, err
+	if p.blocked.Load() {
+		p.queue.BeginWaking() // first, because the caller may end it as soon as blocked is clear
+		if !p.blocked.Swap(false) {
+			p.queue.EndWaking() // The caller has just given up.
+		}
+	}
 	p.done <- struct{}{}
 }
 
@@ -124,10 +133,8 @@ func FailAll(proposals []*Pending, err error) {
 func (p *Pending) Wait(ctx context.Context) (model.Proposed, error) {
 	if !p.finished {
 		p.wait.Begin(ctx)
-		select {
-		case <-p.done:
-			p.finished = true
-		case <-ctx.Done():
+		p.finished = p.block(ctx)
+		if !p.finished {
 			if out := p.Committed.Load(); out != nil {
 				return *out, nil
 			}
@@ -141,6 +148,22 @@ func (p *Pending) Wait(ctx context.Context) (model.Proposed, error) {
 		}
 	}
 	return p.outcome()
+}
+
+// block waits for the outcome, and reports whether it came before ctx was done.
+func (p *Pending) block(ctx context.Context) (finished bool) {
+	if p.queue != nil {
+		p.blocked.Store(true)
+	}
+	select {
+	case <-p.done:
+		finished = true
+	case <-ctx.Done():
+	}
+	if p.queue != nil && !p.blocked.Swap(false) {
+		p.queue.EndWaking()
+	}
+	return finished
 }
 
 // outcome returns the result. REQUIRES: p.finished.

@@ -11,11 +11,15 @@ import (
 // Queue carries proposals from any goroutine to the Raft loop, and is bounded in bytes.
 type Queue struct {
 	Limit int // bytes
+	// Wake wakes the Raft loop. It must not block.
+	Wake func()
 	// Appending is held by the Raft loop from when it takes proposals until the log has their bodies.
 	Appending sync.Mutex
 	// Draining makes the replica refuse new writes, as its node drains. Load it under the lock that adds
 	// a write, so that Drain either sees the write or the write sees Draining.
 	Draining atomic.Bool
+	// waking counts the callers that were answered and have not run since, and a loop that is answering callers.
+	waking atomic.Int64
 
 	mu     sync.Mutex
 	closed error
@@ -99,6 +103,20 @@ func (q *Queue) AtLeast(n uint64) bool {
 	}
 	q.wakeAt = int(n)
 	return false
+}
+
+// Waking reports whether callers are being answered, or have not run since. When that ends, the Raft loop is woken
+// for what is queued. Only callers that were blocked in [Pending.Wait] count, so the end depends on no user's code.
+func (q *Queue) Waking() bool { return q.waking.Load() > 0 }
+
+// BeginWaking makes Waking true until the matching EndWaking.
+func (q *Queue) BeginWaking() { q.waking.Add(1) }
+
+// EndWaking ends a BeginWaking.
+func (q *Queue) EndWaking() {
+	if q.waking.Add(-1) == 0 && !q.Empty() {
+		q.Wake()
+	}
 }
 
 // Take removes and returns the longest prefix whose records take at most room bytes in the log, and

@@ -39,8 +39,8 @@ type Place struct {
 	Length   uint32
 }
 
-// Add registers proposals, which must be in index order, and returns how many are waiting. Raft loop.
-func (w *Waiters) Add(batch []Waiter) (waiting int) {
+// Add registers proposals, which must be in index order. Raft loop.
+func (w *Waiters) Add(batch []Waiter) {
 	w.mu.Lock()
 	closed := w.closed
 	if closed == nil {
@@ -51,14 +51,12 @@ func (w *Waiters) Add(batch []Waiter) (waiting int) {
 		// still wait for.
 		w.insert(batch)
 	}
-	waiting = len(w.queue) - w.head
 	w.mu.Unlock()
 	if closed != nil {
 		for _, b := range batch {
 			b.Pending.Complete(model.Proposed{}, closed)
 		}
 	}
-	return waiting
 }
 
 // insert keeps the queue ascending. In the common case the batch goes to the end.

@@ -62,7 +62,8 @@ func TestWaitersInTheOrderOfTheirIndexes(t *testing.T) {
 				all = append(all, last)
 			}
 			slices.SortStableFunc(all, func(a, b raft.EntryID) int { return cmp.Compare(a.Index, b.Index) })
-			require.Equal(t, len(all), queue.Add(batch))
+			queue.Add(batch)
+			require.Len(t, queue.queue[queue.head:], len(all))
 		}
 		first := raft.Index(0)
 		if len(all) > 0 {
