@@ -118,7 +118,7 @@ func (b *batch) Range(from, to []byte, fn func(statemachine.Item) bool) error {
 	if err := b.open(); err != nil {
 		return err
 	}
-	b.engine.order.live.ascend(from, func(key []byte) bool {
+	b.engine.order.live.Ascend(from, func(key []byte, _ struct{}) bool {
 		if to != nil && bytes.Compare(key, to) >= 0 {
 			return false
 		}
@@ -132,7 +132,7 @@ func (b *batch) Descend(from, to []byte, fn func(statemachine.Item) bool) error 
 	if err := b.open(); err != nil {
 		return err
 	}
-	b.engine.order.live.descend(to, func(key []byte) bool {
+	b.engine.order.live.Descend(to, func(key []byte, _ struct{}) bool {
 		return bytes.Compare(key, from) >= 0 && fn(b.engine.table.get(key).item())
 	})
 	return nil

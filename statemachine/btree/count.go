@@ -3,6 +3,7 @@ package btree
 import (
 	"bytes"
 
+	"github.com/ledgerkv/ledgerkv/internal/store/keyset"
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 
@@ -22,11 +23,11 @@ func (v *view) CountPart(from, to []byte) (count int, rest []byte, err error) {
 		return 0, nil, nil
 	}
 	run := v.contents.order.firstRun(from, to, v.revision)
-	if !run.changed {
-		return run.keys, run.end, nil
+	if !run.Changed {
+		return run.Keys, run.End, nil
 	}
 	// The pages have other keys than the view. That may have far more, if they were deleted since.
-	rest = run.end
+	rest = run.End
 	if rest != nil {
 		to = rest
 	}
@@ -50,39 +51,12 @@ func (b *batch) CountPart(from, to []byte) (count int, rest []byte, err error) {
 		return 0, nil, nil
 	}
 	run := b.engine.order.firstRun(from, to, b.revision)
-	return run.keys, run.end, nil
-}
-
-// pageRun is the part of a range that lies in some neighboring pages. All have changed since a revision, or none has.
-type pageRun struct {
-	changed bool
-	// keys is how many keys it has now.
-	keys int
-	// end is where the rest of the range begins, or nil if there is no rest.
-	end []byte
+	return run.Keys, run.End, nil
 }
 
 // firstRun returns the run of live keys with which [from, to) begins. REQUIRES: the range is not empty.
-func (o *order) firstRun(from, to []byte, revision statemachine.Revision) pageRun {
+func (o *order) firstRun(from, to []byte, revision statemachine.Revision) keyset.Run {
 	o.mu.RLock()
 	defer o.mu.RUnlock()
-	last := o.live.last
-	inLast := len(last.keys)
-	if to != nil {
-		last = o.live.pageOf(to)
-		inLast, _ = last.search(to)
-	}
-	p := o.live.pageOf(from)
-	before, _ := p.search(from)
-	run := pageRun{changed: p.since > revision, keys: -before}
-	for pages := 1; p != last; pages++ {
-		run.keys += len(p.keys)
-		p = p.next
-		if pages == countPages || (p.since > revision) != run.changed {
-			run.end = p.low
-			return run
-		}
-	}
-	run.keys += inLast
-	return run
+	return o.live.FirstRun(from, to, revision, countPages)
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
+	"github.com/ledgerkv/ledgerkv/internal/store/keyset"
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 
@@ -135,7 +136,7 @@ func restoredCopy(t *testing.T, e *Engine) *Engine {
 
 // The test removes all keys from the hash table, so that the count misses each key that it tries to read.
 func TestCountReadsOnlyTheChangedPages(t *testing.T) {
-	const keys, changes = 100 * pageKeys, 5
+	const keys, changes = 100 * keyset.PageKeys, 5
 	e := New()
 	commitKeys(t, e, 0, keys, true)
 	for name, e := range map[string]*Engine{"written": e, "restored": restoredCopy(t, e)} {
@@ -146,18 +147,18 @@ func TestCountReadsOnlyTheChangedPages(t *testing.T) {
 		}
 		require.Equal(t, keys, countInParts(t, v, nil, nil, func() {}), name)
 		v.contents.table = newTable()
-		require.Equal(t, keys-changes*pageKeys, countInParts(t, v, nil, nil, func() {}), name)
+		require.Equal(t, keys-changes*keyset.PageKeys, countInParts(t, v, nil, nil, func() {}), name)
 	}
 }
 
 func TestPartsOfACountAreBounded(t *testing.T) {
-	const keys = (countPages + 10) * pageKeys
+	const keys = (countPages + 10) * keyset.PageKeys
 	e := New()
 	commitKeys(t, e, 0, keys, true)
 	v := openView(t, e, statemachine.Latest)
 	count, _, err := v.CountPart(nil, nil)
 	require.NoError(t, err)
-	require.Equal(t, countPages*pageKeys, count)
+	require.Equal(t, countPages*keyset.PageKeys, count)
 
 	commitKeys(t, e, 0, keys, false) // One page is left, with the whole range.
 	count, _, err = v.CountPart(nil, nil)

@@ -6,6 +6,7 @@ import (
 	"sort"
 	"sync"
 
+	"github.com/ledgerkv/ledgerkv/internal/store/keyset"
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 
@@ -25,7 +26,7 @@ type order struct {
 	// mu guards the other fields, which only the writing goroutine changes.
 	mu sync.RWMutex
 	// A key is in live or in deleted, according to its newest version.
-	live, deleted *keySet
+	live, deleted *keyset.Set[struct{}]
 	// recent has all deletes after the revision forgotten, in order, and recentSize is the size of their keys. A reader
 	// of an earlier revision has to consider all deleted keys.
 	recent     []deletion
@@ -38,7 +39,7 @@ type deletion struct {
 	revision statemachine.Revision
 }
 
-func newOrder() *order { return &order{live: newKeySet(), deleted: newKeySet()} }
+func newOrder() *order { return &order{live: keyset.New[struct{}](), deleted: keyset.New[struct{}]()} }
 
 // change records that v replaces was, which may be nil, as the newest version of its key.
 func (o *order) change(was, v *version) {
@@ -47,16 +48,16 @@ func (o *order) change(was, v *version) {
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.live.touch(v.key(), v.mod)
+	o.live.Touch(v.key(), v.mod)
 	if v.live() {
-		o.live.add(v.key())
+		o.live.Add(v.key(), struct{}{})
 		if was != nil {
-			o.deleted.remove(v.key())
+			o.deleted.Remove(v.key())
 		}
 		return
 	}
-	o.live.remove(v.key())
-	o.deleted.add(v.key())
+	o.live.Remove(v.key())
+	o.deleted.Add(v.key(), struct{}{})
 	o.recent = append(o.recent, deletion{bytes.Clone(v.key()), v.mod})
 	o.recentSize += len(v.key())
 	for len(o.recent) > recentDeletes || o.recentSize > recentBytes {
@@ -71,12 +72,12 @@ func (o *order) change(was, v *version) {
 func (o *order) restored(v *version) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.live.touch(v.key(), v.mod) // The snapshot may have earlier revisions, at which the key came or went.
+	o.live.Touch(v.key(), v.mod) // The snapshot may have earlier revisions, at which the key came or went.
 	if v.live() {
-		o.live.addHighest(v.key())
+		o.live.AddHighest(v.key(), struct{}{})
 		return
 	}
-	o.deleted.addHighest(v.key())
+	o.deleted.AddHighest(v.key(), struct{}{})
 	o.forgotten = max(o.forgotten, v.mod)
 }
 
@@ -84,7 +85,7 @@ func (o *order) restored(v *version) {
 func (o *order) remove(key []byte) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.deleted.remove(key)
+	o.deleted.Remove(key)
 }
 
 // walk visits the keys in [from, to) that may be live at a revision or a later one. It does so in slices, so that the
@@ -134,8 +135,8 @@ func (w *walk) next() [][]byte {
 }
 
 // collect appends the first keys of a set that are in the remaining range.
-func (w *walk) collect(set *keySet, count int) {
-	visit := func(key []byte) bool {
+func (w *walk) collect(set *keyset.Set[struct{}], count int) {
+	visit := func(key []byte, _ struct{}) bool {
 		if w.past && bytes.Equal(key, w.from) {
 			return true
 		}
@@ -150,9 +151,9 @@ func (w *walk) collect(set *keySet, count int) {
 		return count > 0
 	}
 	if w.reverse {
-		set.descend(w.to, visit)
+		set.Descend(w.to, visit)
 	} else {
-		set.ascend(w.from, visit)
+		set.Ascend(w.from, visit)
 	}
 }
 
