@@ -2,6 +2,7 @@ package pebble
 
 import (
 	"bytes"
+	"cmp"
 
 	"github.com/cockroachdb/pebble/v2"
 
@@ -9,11 +10,6 @@ import (
 )
 
 var _ statemachine.AttributeEngine = (*Engine)(nil)
-
-// appendAttributeKey appends the key of an attribute.
-func (ns namespace) appendAttributeKey(dst, key []byte) []byte {
-	return append(append(append(append(dst, ns...), tableAttributes), key...), 0)
-}
 
 // attributeOptions returns the options that limit an iterator to the attributes.
 func (ns namespace) attributeOptions() *pebble.IterOptions {
@@ -33,12 +29,10 @@ func (b *batch) SetAttribute(key, value []byte) error {
 	if b.err != nil {
 		return b.err
 	}
-	b.scratch = b.engine.ns.appendAttributeKey(b.scratch[:0], key)
-	if value == nil {
-		return b.writes.Delete(b.scratch, nil)
+	if value != nil {
+		b.engine.hasAttributes.Store(true)
 	}
-	b.engine.hasAttributes.Store(true)
-	return b.writes.Set(b.scratch, value, nil)
+	return b.setUnversioned(heldAttributes, key, value)
 }
 
 // Attributes calls fn for each attribute (unversioned record); see [statemachine.AttributeEngine].
@@ -47,7 +41,7 @@ func (e *Engine) Attributes(fn func(statemachine.Attribute) bool) error {
 		return err
 	}
 	defer e.store.leave()
-	if err := e.store.drain(); err != nil {
+	if err := e.foldUpTo(allCommits, e.store.health.closing); err != nil {
 		return err
 	}
 	iter, err := e.store.db.NewIter(e.ns.attributeOptions())
@@ -67,21 +61,15 @@ func (e *Engine) Attributes(fn func(statemachine.Attribute) bool) error {
 	return e.store.health.check(err)
 }
 
-// holdAttributes preserves the current attributes for a snapshot of the state. Attributes have no
-// revisions, so this takes a Pebble snapshot, which pins no files. The engine's writer must be
-// locked, and the write buffer drained.
-func (c *cursor) holdAttributes() {
-	if c.engine.hasAttributes.Load() {
-		c.attributes = c.engine.store.db.NewSnapshot()
-	}
-}
-
 // NextAttribute returns the next attribute of a snapshot; see image.AttributeCursor.
 func (c *cursor) NextAttribute() (statemachine.Attribute, error) {
 	if err := c.enter(); err != nil {
 		return statemachine.Attribute{}, err
 	}
 	defer c.leave()
+	if err := c.awaitFold(); err != nil {
+		return statemachine.Attribute{}, err
+	}
 	a, err := c.nextAttribute()
 	return a, c.check(err)
 }
@@ -102,7 +90,7 @@ func (c *cursor) nextAttribute() (a statemachine.Attribute, err error) {
 		}
 		opts := c.engine.ns.attributeOptions()
 		opts.LowerBound, c.read = bytes.Clone(c.from), 0
-		if c.iter, err = c.attributes.NewIter(opts); err != nil {
+		if c.iter, err = c.engine.held.iterate(c.attributes, opts); err != nil {
 			return a, err
 		}
 		c.iter.First()
@@ -125,9 +113,7 @@ func (c *cursor) nextAttribute() (a statemachine.Attribute, err error) {
 func (c *cursor) releaseAll() error {
 	err := c.closeIter()
 	if c.attributes != nil {
-		if closeErr := c.attributes.Close(); err == nil {
-			err = closeErr
-		}
+		err = cmp.Or(err, c.engine.held.closeCut(c.attributes))
 		c.attributes = nil
 	}
 	return err

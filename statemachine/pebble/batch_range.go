@@ -23,15 +23,13 @@ func (b *batch) visit(left statemachine.RangeOptions, fn func(statemachine.Item)
 		if stopped { // only the end of the scan has failed
 			return nil
 		}
-		if (keyRange{left.From, left.To}).isName() && b.scope.lacks(left.From, b.base.revision) {
-			return b.overlay.merge(left, nothingStored, fn)
+		if (keyRange{left.From, left.To}).isName() && b.scope.lacks(left.From, b.next.revision) {
+			return nil
 		}
 		var seen []byte
-		scan, err := b.engine.scan(b.scope, left, b.base.revision)
-		if err != nil {
-			return b.engine.store.health.check(err)
-		}
-		err = b.overlay.merge(left, scan.next, func(item statemachine.Item) bool {
+		scan := b.engine.scan(b.scope, left, b.next.revision)
+		item, ok, err := scan.next()
+		for ; ok; item, ok, err = scan.next() {
 			seen = append(append(seen[:0], item.Key...), 0)
 			if left.Reverse {
 				left.To = seen[:len(item.Key)]
@@ -39,13 +37,13 @@ func (b *batch) visit(left statemachine.RangeOptions, fn func(statemachine.Item)
 				left.From = seen
 			}
 			stopped = !fn(item)
-			return !stopped
-		})
+			if stopped {
+				break
+			}
+		}
 		return b.engine.store.health.check(cmp.Or(err, scan.close()))
 	})
 }
-
-func nothingStored() (statemachine.Item, bool, error) { return statemachine.Item{}, false, nil }
 
 // scanStored calls scan, and again for as long as Pebble is temporarily unreadable; see health.retryRead.
 func (b *batch) scanStored(scan func() error) error {

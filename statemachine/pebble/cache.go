@@ -3,22 +3,18 @@ package pebble
 import (
 	"hash/maphash"
 	"sync"
-	"sync/atomic"
 
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 
 // cache holds the latest version of recently used keys, for all engines of a store.
 //
-// Every commit updates it before it becomes visible, and a version stays until the write buffer has
-// passed it to Pebble. So a cached version is the latest one, and Pebble has all versions of a key
-// that is not cached. A version that was written here leaves its revisions in heads when it is evicted.
+// Every write updates it, so a cached version is the latest one, although it may not be committed yet. A version that
+// was written here leaves its revisions in heads when it is evicted.
 type cache struct {
 	seed   maphash.Seed
 	shards []cacheShard
 	heads  *heads
-	// drained is writeBuffer.drained.
-	drained *atomic.Uint64
 	// firstWords is the size of a shard that has not grown.
 	firstWords int
 	// mostWords is the size up to which a shard may grow, or 0.
@@ -41,9 +37,8 @@ type cacheShard struct {
 // shardBytes is the approximate size of a new shard.
 const shardBytes = 512 << 10
 
-func newCache(bytes int64, heads *heads, drained *atomic.Uint64) *cache {
-	c := &cache{seed: maphash.MakeSeed(), shards: make([]cacheShard, max(bytes/shardBytes, 1)), heads: heads,
-		drained: drained}
+func newCache(bytes int64, heads *heads) *cache {
+	c := &cache{seed: maphash.MakeSeed(), shards: make([]cacheShard, max(bytes/shardBytes, 1)), heads: heads}
 	c.firstWords = int(bytes / 8 / int64(len(c.shards)))
 	for i := range c.shards {
 		c.shards[i].cacheTable = allocateTable(c.firstWords)
@@ -81,12 +76,30 @@ type cached struct {
 	evictions uint64
 }
 
-// head searches for a key. The result has neither key nor value.
-func (c *cache) head(k cacheKey) (result cached) {
+// keyHead is what a write needs to know of the version that it replaces.
+type keyHead struct {
+	create, mod    statemachine.Revision
+	version, lease uint64
+	// heldKey is keyHint.number.
+	heldKey uint32
+	deleted bool
+}
+
+func headOf(ev *statemachine.Event) keyHead {
+	return keyHead{create: ev.Item.Create, mod: ev.Item.Mod, version: ev.Item.Version, lease: ev.Item.Lease,
+		deleted: ev.Deleted}
+}
+
+// head searches for a key, and sets *head if it is found. evictions is as in cached.
+func (c *cache) head(k cacheKey, head *keyHead) (found bool, evictions uint64) {
 	s := c.lock(k)
 	defer s.mu.Unlock()
-	s.describe(s.find(k), &result)
-	return result
+	r := s.find(k)
+	if r != nil {
+		r.flags |= recordUsed
+		*head = keyHead{r.create, r.mod, r.version, r.lease, r.heldKey, r.flags&recordDeleted != 0}
+	}
+	return r != nil, s.evictions
 }
 
 // get searches for a key. If that answers a read at rev, it copies the key and the value into *buf,
@@ -95,7 +108,11 @@ func (c *cache) get(k cacheKey, rev statemachine.Revision, buf *[]byte) (result 
 	s := c.lock(k)
 	defer s.mu.Unlock()
 	r := s.find(k)
-	s.describe(r, &result)
+	result.evictions = s.evictions
+	if r != nil {
+		r.flags |= recordUsed
+		result.Event, result.found, result.whole = r.head(), true, r.flags&recordPartial == 0
+	}
 	if result.whole && !result.Deleted && r.mod <= rev {
 		*buf = append((*buf)[:0], r.data()...)
 		result.Item.Key, result.Item.Value = (*buf)[:r.keyBytes:r.keyBytes], (*buf)[r.keyBytes:]
@@ -103,35 +120,22 @@ func (c *cache) get(k cacheKey, rev statemachine.Revision, buf *[]byte) (result 
 	return result
 }
 
-func (s *cacheShard) describe(r *cacheRecord, result *cached) {
-	result.evictions = s.evictions
-	if r != nil {
-		r.flags |= recordUsed
-		result.Event, result.found, result.whole = r.head(), true, r.flags&recordPartial == 0
-	}
-}
-
-// write records a key's new version, which has a generation in the write buffer. It reports false,
-// and changes nothing, if there is no space for it until that generation is drained.
-func (c *cache) write(k cacheKey, ev *statemachine.Event, generation uint64) bool {
+// write records a key's new version, and the key's number in heldKeys.
+func (c *cache) write(k cacheKey, ev *statemachine.Event, heldKey uint32) {
 	s := c.lock(k)
 	defer s.mu.Unlock()
 	if r := c.put(s, k, ev); r != nil {
-		r.generation = generation
-		return true
-	}
-	if generation > c.drained.Load() {
-		return false
+		r.heldKey = heldKey
+		return
 	}
 	if old := s.find(k); old != nil {
 		s.remove(old)
 	}
 	s.evictions++
 	c.heads.keep(k.scope, k.key, ev, &s.scratch)
-	return true
 }
 
-// fill adds a key's latest version, which was read from Pebble after a search that saw the given
+// fill adds a key's latest version, which was read after a search that saw the given
 // eviction count. It reports whether the key is cached now. After another eviction the version may
 // be outdated, so it is not added.
 func (c *cache) fill(k cacheKey, ev *statemachine.Event, evictions uint64) bool {
@@ -142,9 +146,9 @@ func (c *cache) fill(k cacheKey, ev *statemachine.Event, evictions uint64) bool 
 
 // put adds or replaces a record. It returns nil if there is no space.
 func (c *cache) put(s *cacheShard, k cacheKey, ev *statemachine.Event) *cacheRecord {
-	return s.put(k, ev, c.drained.Load(), func(evicted *cacheRecord) {
+	return s.put(k, ev, func(evicted *cacheRecord) {
 		s.evictions++
-		if evicted.generation != 0 { // Otherwise it was only read, and heads has nothing older.
+		if evicted.heldKey != 0 { // Otherwise it was only read, and heads has nothing older.
 			head := evicted.head()
 			c.heads.keep(evicted.scope, evicted.key(), &head, &s.scratch)
 		}

@@ -168,17 +168,15 @@ func (e *Engine) warm() (err error) {
 // warmFrom loads some keys of a directory, and subtracts their size from left. It returns where to continue, or nil.
 func (e *Engine) warmFrom(directory, from []byte, left *int64) (next []byte, _ error) {
 	c := e.store.cache
-	// No commit may fall between these two, or a version that it has replaced could be taken for the latest.
-	e.publishing.Lock()
+	// A write before this is found by the scan. A later one is in the cache, or has changed a count by leaving it.
 	evictions := c.evictionCounts()
 	v, err := e.view(statemachine.Latest)
-	e.publishing.Unlock()
 	if err != nil {
 		return nil, err
 	}
 	defer func() { _ = v.close() }() // It has no iterator of its own.
 	keys := 0
-	err = v.Range(statemachine.RangeOptions{From: from}, func(item statemachine.Item) bool {
+	err = v.visitNewest(from, false, func(item statemachine.Item) bool {
 		k := c.keyOf(v.scope, item.Key)
 		if !bytes.HasPrefix(item.Key, directory) || !c.mayWarm(k) {
 			return false

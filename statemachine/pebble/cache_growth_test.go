@@ -3,7 +3,6 @@ package pebble
 import (
 	"fmt"
 	"math/rand/v2"
-	"sync/atomic"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -56,9 +55,8 @@ func TestValuesAndHeadsGrowWithinOneBudget(t *testing.T) {
 		{name: "reads first", budget: 7 * first, ofHeads: 3 * first, values: 8 * first, heads: first, readFirst: true},
 		{name: "plenty", budget: 30 * first, ofHeads: 30 * first, values: 16 * first, heads: maxHeadParts * first},
 	} {
-		cache := newCache(first, newHeads(first), new(atomic.Uint64))
+		cache := newCache(first, newHeads(first))
 		cache.allowGrowth(int64(c.budget), int64(c.ofHeads))
-		cache.drained.Store(1)
 		for _, read := range []bool{c.readFirst, !c.readFirst} {
 			for n := range 5000 {
 				k := cache.keyOf(&cacheScope{number: 1}, fmt.Append(nil, read, n))
@@ -67,7 +65,7 @@ func TestValuesAndHeadsGrowWithinOneBudget(t *testing.T) {
 					cache.noteCold(k, 0)
 					cache.fill(k, &ev, cache.shards[0].evictions)
 				} else {
-					require.True(t, cache.write(k, &ev, 1))
+					cache.write(k, &ev, 1)
 				}
 			}
 		}
@@ -113,8 +111,8 @@ func uncachedTable(t *testing.T, cacheBytes int64, rows int) *Engine {
 	}
 	require.NoError(t, b.Commit(1))
 	require.Len(t, e.store.cache.shards[0].memory.words, 16<<10/8, "writes don't make it grow")
-	require.NoError(t, e.drain())
-	e.store.cache = newCache(cacheBytes, newHeads(cacheBytes/8), &e.store.buffer.drained)
+	foldAll(t, e)
+	e.store.cache = newCache(cacheBytes, newHeads(cacheBytes/8))
 	e.store.cache.allowGrowth(8<<20, 0)
 	return e
 }

@@ -27,8 +27,8 @@ type cacheRecord struct {
 	words, flags         uint32
 	keyBytes, valueBytes uint32
 	scope, hash          uint32
-	// generation is that of the write buffer's batch with this version; 0 if it was read from Pebble.
-	generation     uint64
+	// heldKey is keyHint.number, which is 0 for a version that was read and not written.
+	heldKey        uint32
 	create, mod    statemachine.Revision
 	version, lease uint64
 }
@@ -95,10 +95,10 @@ func (t *cacheTable) find(k cacheKey) *cacheRecord {
 	return nil
 }
 
-// put adds or replaces the record of a key, and returns it. It evicts only records up to the drained
-// generation, and reports each to evicting first. If there is no space, it returns nil and keeps all
+// put adds or replaces the record of a key, and returns it. It reports each record that it evicts
+// to evicting first. If there is no space, it returns nil and keeps all
 // records.
-func (t *cacheTable) put(k cacheKey, ev *statemachine.Event, drained uint64, evicting func(*cacheRecord)) *cacheRecord {
+func (t *cacheTable) put(k cacheKey, ev *statemachine.Event, evicting func(*cacheRecord)) *cacheRecord {
 	value, flags, largest := ev.Item.Value, uint32(recordLive), 8*(len(t.ring)/largestShare-headerWords)
 	switch {
 	case len(k.key) > largest:
@@ -113,7 +113,7 @@ func (t *cacheTable) put(k cacheKey, ev *statemachine.Event, drained uint64, evi
 		flags |= recordUsed
 	}
 	if r == nil || int(r.words) < words {
-		offset, ok := t.allocate(words, drained, evicting)
+		offset, ok := t.allocate(words, evicting)
 		if !ok {
 			return nil
 		}
@@ -158,8 +158,8 @@ func (t *cacheTable) remove(r *cacheRecord) {
 }
 
 // allocate returns the offset of a free record of at least the given size.
-func (t *cacheTable) allocate(words int, drained uint64, evicting func(*cacheRecord)) (offset int, ok bool) {
-	start, end, ok := t.findRun(words, drained)
+func (t *cacheTable) allocate(words int, evicting func(*cacheRecord)) (offset int, ok bool) {
+	start, end, ok := t.findRun(words)
 	if !ok {
 		return 0, false
 	}
@@ -177,9 +177,9 @@ func (t *cacheTable) allocate(words int, drained uint64, evicting func(*cacheRec
 	return start, true
 }
 
-// findRun moves the hand to adjacent records that are free or may be evicted, and that have at least
+// findRun moves the hand to adjacent records that are free or were not used, and that have at least
 // the given size together. It gives up after two turns, the first of which clears recordUsed.
-func (t *cacheTable) findRun(words int, drained uint64) (start, end int, ok bool) {
+func (t *cacheTable) findRun(words int) (start, end int, ok bool) {
 	if first := t.at(0); first.words == 0 {
 		first.words = uint32(len(t.ring))
 	}
@@ -194,7 +194,7 @@ func (t *cacheTable) findRun(words int, drained uint64) (start, end int, ok bool
 		}
 		r := t.at(end)
 		end, passed = end+int(r.words), passed+int(r.words)
-		if r.flags&recordUsed != 0 || (r.flags != 0 && r.generation > drained) {
+		if r.flags&recordUsed != 0 {
 			r.flags &^= recordUsed
 			start = end
 		}

@@ -25,7 +25,7 @@ func tinyCacheEngine(t *testing.T, cacheBytes int64) *Engine {
 	require.NoError(t, err)
 	s.idle.limit = 3
 	t.Cleanup(func() { require.NoError(t, s.Close()) })
-	s.cache = newCache(cacheBytes, newHeads(cacheBytes/8), &s.buffer.drained)
+	s.cache = newCache(cacheBytes, newHeads(cacheBytes/8))
 	e, err := s.Engine(1, 1)
 	require.NoError(t, err)
 	return e
@@ -195,14 +195,14 @@ func TestConcurrentReadsSeeTheirRevision(t *testing.T) {
 // TestHotKeysStayCached: a pass over many other keys does not evict keys that are in use.
 func TestHotKeysStayCached(t *testing.T) {
 	t.Parallel()
-	c := newCache(64<<10, newHeads(1), &new(writeBuffer).drained)
+	c := newCache(64<<10, newHeads(1))
 	scope, ev := &cacheScope{number: 1}, &statemachine.Event{Item: statemachine.Item{Mod: 1, Value: make([]byte, 100)}}
 	misses := 0
 	for n := range 20_000 {
 		for i, key := range [][]byte{fmt.Append(nil, "hot", n%50), fmt.Append(nil, "cold", n)} {
 			k := c.keyOf(scope, key)
-			if found := c.head(k); !found.found {
-				require.True(t, c.fill(k, ev, found.evictions))
+			if found, evictions := c.head(k, new(keyHead)); !found {
+				require.True(t, c.fill(k, ev, evictions))
 				misses += 1 - i
 			}
 		}

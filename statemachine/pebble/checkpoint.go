@@ -7,6 +7,7 @@ import (
 	iofs "io/fs"
 	"runtime"
 	"slices"
+	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2"
 
@@ -17,9 +18,11 @@ import (
 // also hold parts of other namespaces.
 const checkpointName = "pebble-%x-%x"
 
-// Checkpoint flushes the engine, and durably links its files into dir, an empty directory. It returns
-// the applied index of the state in those files, and roughly the size of that state's snapshot. It
-// may be called while batches are committed, and blocks on disk I/O.
+// Checkpoint durably links the engine's files into dir, an empty directory. It returns the applied index of the state
+// in those files, and roughly the size of that state's snapshot. It may be called while batches are committed, and
+// blocks on disk I/O.
+//
+// The state may lack recent commits; see statemachine.Checkpointer. Call Flush first to include them.
 //
 // The error is errors.ErrUnsupported if dir can't have hard links to the database. After any error,
 // remove dir. A failure to write to dir does not affect the engine.
@@ -30,19 +33,51 @@ func (e *Engine) Checkpoint(dir string) (applied statemachine.Index, bytes uint6
 	if errors.Is(err, iofs.ErrNotExist) || runtime.GOOS == "windows" {
 		return 0, 0, errors.ErrUnsupported
 	}
-	if err := e.Flush(); err != nil {
+	if err := e.flushForCheckpoint(); err != nil {
 		return 0, 0, err
 	}
 	if err := e.linkFiles(&checkpointFiles{FS: files, dir: files.PathJoin(dir)}); err != nil {
 		return 0, 0, err
 	}
+	folded, _ := e.held.extent() // The files have no later commit.
+	raise(&e.checkpoints.covered, folded.commit)
 	linked, err := openCheckpoint(dir, Options{FS: files})
 	if err != nil {
 		return 0, 0, err
 	}
 	defer linked.store.db.Close() // nothing was written
 	bytes, err = linked.versionBytes()
+	raise(&e.durable, uint64(linked.Applied()))
 	return linked.Applied(), bytes, err
+}
+
+// checkpointMarks are the commits that the next checkpoint must include, and the one that it must exceed.
+type checkpointMarks struct {
+	// asked is the last commit before the previous call of Checkpoint. covered is the last one in any snapshot.
+	asked, covered atomic.Uint64
+}
+
+// flushForCheckpoint flushes what Pebble has, and as few held commits as statemachine.Checkpointer allows. The history
+// of the others may expire before they have to reach Pebble.
+func (e *Engine) flushForCheckpoint() error {
+	if err := e.enter(); err != nil {
+		return err
+	}
+	s := e.store
+	defer s.leave()
+	folded, last := e.held.extent()
+	needed := e.checkpoints.asked.Swap(last.commit)
+	isSmall := last.bytes-folded.bytes < uint64(s.memTableBytes)
+	if isSmall || max(folded.commit, needed) <= e.checkpoints.covered.Load() {
+		needed = last.commit
+	}
+	if err := e.foldUpTo(needed, s.health.closing); err != nil {
+		return err
+	}
+	if err := s.flush(s.health.closing); err != nil {
+		return err
+	}
+	return s.refreshDurable([]*Engine{e})
 }
 
 // linkFiles has Pebble write a checkpoint. Pebble waits for any write to its manifest, which lasts as

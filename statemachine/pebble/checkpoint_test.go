@@ -165,7 +165,6 @@ func TestCheckpointsSurvivePowerCuts(t *testing.T) {
 	seed := rng.Uint64()
 	rounds := unlessShort(12, 2)
 	const batches = 30
-	want := hashes(t, seed, rounds*batches)
 	var promised atomic.Uint64
 	c := &cuts{fs: vfs.NewCrashableMem(), every: 1, rng: rng}
 	c.durable = append(c.durable, func() statemachine.Index { return statemachine.Index(promised.Load()) })
@@ -187,7 +186,8 @@ func TestCheckpointsSurvivePowerCuts(t *testing.T) {
 		}()
 		meta, err := images.CreateCheckpoint(nil, baseAt)
 		require.NoError(t, errors.Join(err, <-applied))
-		require.GreaterOrEqual(t, int(meta.Base.ID.Index), first)
+		require.GreaterOrEqual(t, int(meta.Base.ID.Index), first-batches, "the last call's commits are included")
+		require.Greater(t, uint64(meta.Base.ID.Index), promised.Load())
 		promised.Store(uint64(meta.Base.ID.Index))
 		require.NoError(t, images.Retain(1, meta.Base.ID.Index))
 	}
@@ -201,7 +201,12 @@ func TestCheckpointsSurvivePowerCuts(t *testing.T) {
 		require.NoError(t, err)
 		require.Len(t, names, len(left.List()), w.op)
 		for _, meta := range left.List() {
-			requireRestores(t, left, meta, want[meta.Base.ID.Index], w.op)
+			r, err := left.Open(meta)
+			require.NoError(t, err, w.op)
+			restored := btree.New()
+			require.NoError(t, errors.Join(restored.Restore(r), r.Close()), w.op)
+			require.Equal(t, meta.Base.ID.Index, restored.Applied(), w.op)
+			requireState(t, restored, seed, rounds*batches, w.op)
 		}
 	}
 }

@@ -27,23 +27,14 @@ func (v *view) CountPart(from, to []byte) (count int, rest []byte, err error) {
 // CountPart is like that of a view, and includes the writes of this batch.
 func (b *batch) CountPart(from, to []byte) (count int, rest []byte, err error) {
 	err = b.scanStored(func() (err error) {
-		c := counter{engine: b.engine, scope: b.scope, rev: b.base.revision}
+		c := counter{engine: b.engine, scope: b.scope, rev: b.next.revision}
 		count, rest, err = c.countPart(keyRange{from, to})
 		return err
 	})
-	if err != nil {
-		return 0, nil, err
-	}
-	if rest != nil {
-		to = rest
-	}
-	for _, i := range b.overlay.within(keyRange{from, to}) {
-		count += b.overlay.gain(int(i))
-	}
-	return count, rest, nil
+	return count, rest, err
 }
 
-// counter counts one part of a range at a committed revision. Its caller is between enter and leave.
+// counter counts one part of a range at a revision. Its caller is between enter and leave.
 type counter struct {
 	engine *Engine
 	scope  *cacheScope
@@ -85,10 +76,8 @@ func (c *counter) countPart(r keyRange) (count int, rest []byte, err error) {
 
 // read counts the first keys of a range. end is where they end, which is r.to if they are all.
 func (c *counter) read(r keyRange) (keys int, end []byte, err error) {
-	scan, err := c.engine.scan(c.scope, statemachine.RangeOptions{From: r.from, To: r.to}, c.rev)
-	if err != nil {
-		return 0, nil, err
-	}
+	scan := c.engine.scan(c.scope, statemachine.RangeOptions{From: r.from, To: r.to}, c.rev)
+	scan.bare = true
 	c.reads++
 	before := c.bytes
 	defer func() { c.engine.store.blocks.noteRead(int64(c.bytes - before)) }()

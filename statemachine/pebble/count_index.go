@@ -33,7 +33,7 @@ type span struct {
 // knownAt reports whether keys is the span's count at a revision.
 func (s *span) knownAt(rev statemachine.Revision) bool { return s.counted && s.since <= rev }
 
-// countIndex divides an engine's keys into spans, and remembers the counts of those that were read. Commits keep them
+// countIndex divides an engine's keys into spans, and remembers the counts of those that were read. Writes keep them
 // up to date. It exists only in memory, and decides how much a count reads, never its result. It is safe for concurrent
 // use.
 type countIndex struct {
@@ -65,18 +65,14 @@ func (x *countIndex) bounds(i int) keyRange {
 	return keyRange{x.spans[i].low, x.spans[i+1].low}
 }
 
-// update applies the writes of a batch that began at revision base. It must precede the first view that has them.
-func (x *countIndex) update(writes *overlay, base statemachine.Revision) {
+// update records that a key was created or deleted at a revision, which changes the number of keys by gain. It must
+// precede the first read at that revision.
+func (x *countIndex) update(key []byte, gain int, rev statemachine.Revision) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	for i := range writes.events {
-		// A key that came and went leaves the count as it was, but not at the revisions in between.
-		if ev := &writes.events[i]; ev.Deleted || ev.Item.Create > base {
-			s := &x.spans[x.find(ev.Item.Key)]
-			s.keys += writes.gain(i)
-			s.since = max(s.since, ev.Item.Mod)
-		}
-	}
+	s := &x.spans[x.find(key)]
+	s.keys += gain
+	s.since = rev
 }
 
 // countStep is a number of keys that is known, and the range after them, which has to be read. That lies within one

@@ -123,7 +123,7 @@ func TestABatchCountsItsOwnWrites(t *testing.T) {
 		_, err := b.Put([]byte(key), nil, 0)
 		require.NoError(t, err)
 	}
-	for _, want := range [][]int{{countSteps*spanKeys + 1, countSteps*spanKeys + 1}, {2*countSteps*spanKeys + 2}} {
+	for _, want := range [][]int{{countSteps * spanKeys, countSteps * spanKeys, 2}, {2*countSteps*spanKeys + 2}} {
 		var parts []int
 		for rest := []byte{}; rest != nil; {
 			keys, next, err := b.(*batch).CountPart(rest, nil)
@@ -247,6 +247,7 @@ func TestAPartOfACountReadsFewLargeItems(t *testing.T) {
 		require.NoError(t, err)
 	}
 	require.NoError(t, b.Commit(1))
+	foldAll(t, c.e) // A count does not read held values.
 	part := counter{engine: c.e, scope: c.e.scope, rev: 1}
 	keys, rest, err := part.countPart(keyRange{})
 	require.NoError(t, err)

@@ -69,6 +69,23 @@ func apply(t testing.TB, e statemachine.Engine, seed uint64, n int) error {
 	return b.Commit(statemachine.Index(n))
 }
 
+// requireState requires the state of a workload at an engine's applied index. Its history may already be compacted as
+// far as a later batch has done, up to the batch last.
+func requireState(t testing.TB, e statemachine.Engine, seed uint64, last int, about string) {
+	want, later := btree.New(), btree.New()
+	for n := 1; n <= last; n++ {
+		require.NoError(t, apply(t, later, seed, n))
+		if n <= int(e.Applied()) {
+			require.NoError(t, apply(t, want, seed, n))
+		}
+	}
+	require.LessOrEqual(t, e.Compacted(), later.Compacted(), about)
+	b := want.Begin()
+	require.NoError(t, b.Compact(e.Compacted()), about)
+	require.NoError(t, b.Commit(want.Applied()))
+	require.Equal(t, hash(t, want), hash(t, e), "at %d, %s", e.Applied(), about)
+}
+
 // hashes returns the hash of the state after each batch of a workload, by applied index.
 func hashes(t testing.TB, seed uint64, batches int) []string {
 	e := btree.New()
@@ -205,7 +222,7 @@ func TestPowerCuts(t *testing.T) {
 			e := engine(t, s, uint64(g+1), 1)
 			require.GreaterOrEqual(t, e.Applied(), w.durable[g], w.op)
 			require.Equal(t, e.Applied(), e.Durable(), "all that is there after a cut is durable")
-			require.Equal(t, want[g][e.Applied()], hash(t, e), "group %d at %d after a cut at %s", g+1, e.Applied(), w.op)
+			requireState(t, e, seeds[g], batches, w.op)
 			if e.Applied() > 0 {
 				moved++
 			}

@@ -28,30 +28,30 @@ type depthLimit struct {
 	mu sync.Mutex
 	// largest is the size of the largest record that may be in L0 or on its way there, or 0 if none matters.
 	largest int64
-	// drained is health.drained as of the last record of about that size.
-	drained int64
+	// written is health.written as of the last record of about that size.
+	written int64
 }
 
 // note records the largest record of a batch, and reports whether that may have lowered the limit.
-func (d *depthLimit) note(size, drained int64) (lowered bool) {
+func (d *depthLimit) note(size, written int64) (lowered bool) {
 	if d.budget == 0 || size*stopSublevels <= d.budget {
 		return false
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if size > d.largest/2 {
-		d.drained = drained
+		d.written = written
 	}
 	lowered = size > d.largest
 	d.largest = max(d.largest, size)
 	return lowered
 }
 
-// forget notes that the records up to a value of health.drained have left L0.
-func (d *depthLimit) forget(drained int64) {
+// forget notes that the records up to a value of health.written have left L0.
+func (d *depthLimit) forget(written int64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.drained <= drained {
+	if d.written <= written {
 		d.largest = 0
 	}
 }
@@ -66,27 +66,30 @@ func (d *depthLimit) sublevels() int64 {
 	return max(d.budget/d.largest, minSublevels)
 }
 
-// admit is health.admit for a commit of size bytes. A flush and a compaction each hold about eight copies of a
-// value. So where memory is scarcest, a commit that is about to cause a flush also waits for compactions.
-func (s *Store) admit(size int, failures int64) error {
+// awaitRoom blocks until Pebble can take a batch of size bytes; see health.waitWhile for failures. A flush and a
+// compaction each hold about eight copies of a value. So where memory is scarcest, a batch that is about to cause a
+// flush also waits for compactions.
+func (s *Store) awaitRoom(size int, failures int64) error {
 	h := s.health
-	if size < s.buffer.limit/2 || h.stopSublevels.Load() > minSublevels {
-		return h.admit(failures)
+	h.waiters.Add(1)
+	defer h.waiters.Add(-1)
+	if size < s.memTableBytes/2 || h.stopSublevels.Load() > minSublevels {
+		return h.waitWhile(h.isBehind, failures)
 	}
 	// On a full disk, a compaction is retried without end.
 	return h.waitWhile(func() bool { return h.isBehind() || (h.compacting.Load() > 0 && !h.failing.Load()) }, failures)
 }
 
-// noteBatch takes the sizes of the batch that is being drained and of its largest record.
+// noteBatch takes the sizes of the batch that is being written and of its largest record.
 func (s *Store) noteBatch(size, largest int) {
-	drained := s.health.drained.Load()
-	if s.depth.note(int64(largest), drained) {
+	written := s.health.written.Load()
+	if s.depth.note(int64(largest), written) {
 		notify(s.wake)
 	}
-	// Each batch that waits for its flush becomes another sublevel, and holds an empty memtable. Commits may
+	// Each batch that waits for its flush becomes another sublevel, and holds an empty memtable. Folds may
 	// wait only for a full batch, because Pebble does not flush a small one by itself.
-	if size >= s.buffer.limit && s.depth.sublevels() <= ownSublevels {
-		s.health.awaited.Store(drained)
+	if size >= s.memTableBytes && s.depth.sublevels() <= ownSublevels {
+		s.health.awaited.Store(written)
 	}
 }
 
@@ -98,7 +101,7 @@ func (s *Store) checkDepth() {
 	if s.noCompactions {
 		return
 	}
-	s.depth.forget(h.flushed.Load() - stopSublevels*int64(s.buffer.limit)) // L0 holds about that much at most.
+	s.depth.forget(h.flushed.Load() - stopSublevels*h.load.limits.batchBytes) // L0 holds about that much at most.
 	limit := s.depth.sublevels()
 	h.stopSublevels.Store(limit)
 	// Pebble decides by the most tables that cover one key. Tables that overlap in a chain add sublevels without

@@ -61,8 +61,8 @@ func TestLargeValuesDoNotPileUpInL0(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := newShallowStore(t)
-		require.LessOrEqual(t, s.rewrite(t, 20, largeValue), int32(minSublevels))
-		require.Greater(t, s.rewrite(t, 200, 4<<10), int32(2*minSublevels), "small values are compacted seldom again")
+		require.LessOrEqual(t, s.rewrite(t, 40, largeValue), int32(minSublevels))
+		require.Greater(t, s.rewrite(t, 800, 4<<10), int32(2*minSublevels), "small values are compacted seldom again")
 	})
 }
 
@@ -74,15 +74,16 @@ func TestLargeValuesWaitForACompactionThatFindsNoSpace(t *testing.T) {
 		done := make(chan struct{})
 		go func() {
 			defer close(done)
-			s.rewrite(t, 10, largeValue)
+			s.rewrite(t, 20, largeValue)
 		}()
 		time.Sleep(time.Second)
-		require.EqualValues(t, minSublevels, s.Applied())
+		require.EqualValues(t, minSublevels, s.Durable())
+		require.Less(t, int(s.Applied()), 15)
 		require.ErrorIs(t, s.store.Waits(), ErrNoSpace)
 		s.failCompactions.Store(false)
 		<-done
 		require.NoError(t, s.Flush())
-		require.EqualValues(t, 10, s.Durable())
+		require.EqualValues(t, 20, s.Durable())
 	})
 }
 

@@ -2,6 +2,8 @@ package pebble
 
 import (
 	"cmp"
+	"slices"
+	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2"
 
@@ -44,16 +46,17 @@ func (s *Store) refreshDurable(engines []*Engine) error {
 		if at, _, err = e.ns.readState(iter); err != nil {
 			break
 		}
-		e.raiseDurable(at.applied)
+		raise(&e.durable, uint64(at.applied))
+		raise(&e.durableRevision, uint64(at.revision))
 	}
 	return s.health.check(cmp.Or(err, iter.Close()))
 }
 
-// raiseDurable raises the durable index. It never lowers it, whatever the order of concurrent calls.
-func (e *Engine) raiseDurable(to statemachine.Index) {
+// raise raises a number. It never lowers it, whatever the order of concurrent calls.
+func raise(number *atomic.Uint64, to uint64) {
 	for {
-		at := e.durable.Load()
-		if uint64(to) <= at || e.durable.CompareAndSwap(at, uint64(to)) {
+		at := number.Load()
+		if to <= at || number.CompareAndSwap(at, to) {
 			return
 		}
 	}
@@ -72,10 +75,26 @@ func (e *Engine) Flush() error {
 		return err
 	}
 	defer e.store.leave()
-	if err := e.store.flush(e.store.health.closing); err != nil {
+	s := e.store
+	// The engines that hold little come along. Otherwise a node that closes would flush Pebble once for each.
+	engines := slices.DeleteFunc(s.holders(), func(other *Engine) bool {
+		folded, last := other.held.extent()
+		return other != e && last.bytes-folded.bytes > uint64(s.memTableBytes/8)
+	})
+	if err := s.flushEngines(engines, s.health.closing); err != nil {
 		return err
 	}
-	return e.store.refreshDurable([]*Engine{e})
+	return s.refreshDurable([]*Engine{e})
+}
+
+// flushEngines makes the earlier commits of some engines durable. See flush for stop.
+func (s *Store) flushEngines(engines []*Engine, stop <-chan struct{}) error {
+	for _, e := range engines {
+		if err := e.foldUpTo(allCommits, stop); err != nil {
+			return err
+		}
+	}
+	return s.flush(stop)
 }
 
 // forced is an explicitly requested flush.
@@ -87,14 +106,11 @@ type forced struct {
 	failures int64
 }
 
-// flush flushes all earlier commits. It returns early if the disk is full, the store has failed, or
+// flush flushes what Pebble has. It returns early if the disk is full, the store has failed, or
 // stop is closed.
 func (s *Store) flush(stop <-chan struct{}) error {
 	s.health.waiters.Add(1)
 	defer s.health.waiters.Add(-1)
-	if err := s.drain(); err != nil {
-		return err
-	}
 	s.forcing.Lock()
 	before := s.forced.number // flushes up to this number may lack some of the commits
 	s.forcing.Unlock()

@@ -46,7 +46,7 @@ func (f *keyFilter) locate(hash uint64) (word *atomic.Uint64, mask uint64) {
 // filterWriter adds keys to a filter in groups, so that their cache misses overlap.
 type filterWriter struct {
 	filter *keyFilter
-	hashes [128]uint64
+	hashes [32]uint64
 	n      int
 }
 

@@ -11,17 +11,18 @@ import (
 // have been minVainSearches, and one more for each bytesPerVainSearch of the engine's tables.
 const minVainSearches, bytesPerVainSearch = 256, 16 << 10
 
-// getsPerVainSearch is how many gets count as one search. Pebble's own filters answer a get, whereas a range drains the
-// write buffer and reads a block of each level.
+// getsPerVainSearch is how many gets count as one search. Pebble's own filters answer a get, whereas a range reads
+// a block of each level.
 const getsPerVainSearch = 128
 
 // filterState has an engine's keyFilter. Only engines that often read what does not exist get one.
 type filterState struct {
-	// ready is nil or the filter. A commit adds its keys before it becomes visible, so a reader must
+	// ready is nil or the filter. A batch adds its keys before they become visible, so a reader must
 	// choose its revision before it loads the filter.
 	ready atomic.Pointer[keyFilter]
-	// building is nil or the next filter. It is guarded by Engine.publishing.
+	// building is nil or the next filter. It is guarded by Engine.creating.
 	building *keyFilter
+	writer   filterWriter
 	// vain counts the searches of Pebble that a filter could have saved, and credit how many more must
 	// happen before a build is considered, beyond minVainSearches.
 	vain, credit atomic.Int64
@@ -29,7 +30,7 @@ type filterState struct {
 	vainGets atomic.Int64
 }
 
-// lacks reports whether a key or directory certainly does not exist at a committed revision.
+// lacks reports whether a key or directory certainly does not exist at a revision.
 func (s *cacheScope) lacks(name []byte, rev statemachine.Revision) bool {
 	return s.filter.ready.Load().lacks(name, rev)
 }
@@ -55,23 +56,16 @@ func (e *Engine) gotInVain(scope *cacheScope) {
 	}
 }
 
-// updateFilters adds the keys that the batch has created. Engine.publishing is held.
-func (b *batch) updateFilters() {
-	for _, f := range [...]*keyFilter{b.scope.filter.ready.Load(), b.scope.filter.building} {
-		if f == nil {
-			continue
+// add adds a key that is being created. Engine.creating is held.
+func (x *filterState) add(key []byte) {
+	for _, f := range [...]*keyFilter{x.ready.Load(), x.building} {
+		if f != nil {
+			x.writer.filter = f
+			x.writer.add(key)
+			x.writer.flush()
 		}
-		w := filterWriter{filter: f}
-		for _, key := range b.shortLived { // Views of the batch's earlier revisions must find them.
-			w.add(key)
-		}
-		for i := range b.overlay.events {
-			if item := &b.overlay.events[i].Item; item.Create > b.base.revision {
-				w.add(item.Key)
-			}
-		}
-		w.flush()
 	}
+	x.writer.filter = nil
 }
 
 // filterLoop builds filters. That can take seconds, for which searches for gaps must not wait. Reads
@@ -133,29 +127,29 @@ func (e *Engine) buildFilter(words int) (built bool, err error) {
 		return false, nil
 	}
 	f := &keyFilter{words: make([]atomic.Uint64, floorPowerOfTwo(words))}
-	// With the lock, each commit is either in the view or adds its keys itself.
-	e.publishing.Lock()
+	// With the lock, each new key is either found by the scan, or added by its batch.
+	e.creating.Lock()
 	v, err := e.view(statemachine.Latest)
 	if err != nil {
-		e.publishing.Unlock()
+		e.creating.Unlock()
 		return false, err
 	}
 	x := &v.scope.filter
-	f.since = v.revision
 	x.building = f
-	e.publishing.Unlock()
+	e.creating.Unlock()
 
 	w, keys := filterWriter{filter: f}, 0
-	err = v.Range(statemachine.RangeOptions{KeysOnly: true}, func(item statemachine.Item) bool {
+	err = v.visitNewest(nil, true, func(item statemachine.Item) bool {
 		w.add(item.Key)
 		keys++
 		return keys%1024 != 0 || (f.holds(uselessWord) && !e.isClosed()) // Close waits for the view.
 	})
 	w.flush()
+	f.since = e.held.newestRevision() // The scan has left out the keys that were deleted while it ran.
 	err = cmp.Or(err, v.close())
 
-	e.publishing.Lock()
-	defer e.publishing.Unlock()
+	e.creating.Lock()
+	defer e.creating.Unlock()
 	x.building = nil
 	// Neither condition is ever undone, so this also detects a scan that has stopped early.
 	if err != nil || !f.holds(uselessWord) || e.isClosed() {

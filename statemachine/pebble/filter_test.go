@@ -61,15 +61,16 @@ func TestChecksForUniquenessRarelyReachPebble(t *testing.T) {
 	t.Parallel()
 	e := tinyCacheEngine(t, 64<<10)
 	const rows = 10_000
-	var drains, misses uint64
+	var searches int64
+	var misses uint64
 	for n := range rows {
 		if n == rows/2 {
-			drains, misses = e.store.buffer.drained.Load(), e.scope.misses.Load()
+			searches, misses = e.store.health.searches.Load(), e.scope.misses.Load()
 		}
 		insertUnique(t, e, n)
 		require.NoError(t, e.buildFilterIfDue())
 	}
-	require.Less(t, e.store.buffer.drained.Load()-drains, uint64(rows/20))
+	require.Less(t, e.store.health.searches.Load()-searches, int64(rows/20))
 	require.Less(t, e.scope.misses.Load()-misses, uint64(rows/20))
 	require.Greater(t, len(e.scope.filter.ready.Load().words), minFilterWords)
 }

@@ -30,6 +30,9 @@ func (o *orders) engine(t *testing.T) *Engine {
 	return e
 }
 
+// foldAll passes all commits to Pebble.
+func foldAll(t testing.TB, e *Engine) { require.NoError(t, e.foldUpTo(allCommits, nil)) }
+
 // commitKey writes a key at one revision, with that for its value, and compacts up to there.
 func commitKey(t *testing.T, e *Engine, compact bool) {
 	b := e.Begin()

@@ -22,7 +22,7 @@ type gapIndex struct {
 	mu sync.RWMutex
 	// layers[0] has the known gaps. A gap that grows no longer holds at earlier revisions, so the other
 	// layers keep older and older states of it for the readers that are behind. Layers are changed with
-	// Engine.publishing held too, before the commit that changes them is visible.
+	// Engine.creating held too, before the commit that changes them is visible.
 	layers [gapLayers]gaps
 	// additions counts the calls of add.
 	additions int
@@ -31,7 +31,7 @@ type gapIndex struct {
 	crowded []keyRange
 
 	suspects chan suspect
-	// search is nil or the running search. It is guarded by Engine.publishing.
+	// search is nil or the running search. It is guarded by Engine.creating.
 	search *gapSearch
 }
 
@@ -50,7 +50,7 @@ func (x *gapIndex) around(parts []keyRange, r keyRange, rev statemachine.Revisio
 	return parts
 }
 
-// add adds gaps that a search has found. Engine.publishing is held.
+// add adds gaps that a search has found. Engine.creating is held.
 func (x *gapIndex) add(found gaps) {
 	known := x.layers[0].with(found)
 	x.mu.Lock()
@@ -65,7 +65,7 @@ func (x *gapIndex) add(found gaps) {
 	x.layers[0] = known
 }
 
-// put removes a key that is being put from the gaps. Engine.publishing is held.
+// put removes a key that is being created from the gaps. Engine.creating is held.
 func (x *gapIndex) put(key []byte) {
 	if x.search != nil {
 		x.search.notePut(key)

@@ -61,34 +61,6 @@ func (e *Engine) queueGapSearch(s suspect) {
 	}
 }
 
-// updateGaps takes the last version of each key that a commit has changed, and the keys that it has put
-// and deleted again, which views of its earlier revisions must find. publishing is held.
-func (e *Engine) updateGaps(events []statemachine.Event, shortLived [][]byte) {
-	for _, key := range shortLived {
-		e.gaps.put(key)
-	}
-	var first, last []byte
-	deletes := 0
-	for i := range events {
-		key := events[i].Item.Key
-		if !events[i].Deleted {
-			e.gaps.put(key)
-			continue
-		}
-		if deletes++; deletes == 1 || bytes.Compare(key, first) < 0 {
-			first = key
-		}
-		if deletes == 1 || bytes.Compare(key, last) > 0 {
-			last = key
-		}
-	}
-	if deletes >= largeDelete {
-		// The keys can be far apart, like rows and their index entries. Without a limit in proportion to the
-		// commit, each batch of a bulk delete would read all that remains between them.
-		e.queueGapSearch(suspect{keyRange{bytes.Clone(first), successor(last)}, deletes})
-	}
-}
-
 // searchLoop preloads the cache and searches for gaps. Any reader can keep it busy, so the sweeper must
 // not wait for it. Reads work without it, and a failure of the store is reported by every other call.
 func (s *Store) searchLoop() {
@@ -118,13 +90,13 @@ func (e *Engine) searchGaps() (searched bool, err error) {
 	default:
 		return false, nil
 	}
-	e.publishing.Lock()
+	e.creating.Lock()
 	v, err := e.view(statemachine.Latest)
 	if err == nil {
 		x.search = &gapSearch{keyRange: r.keyRange}
 	}
 	parts := x.around(nil, r.keyRange, newest)
-	e.publishing.Unlock()
+	e.creating.Unlock()
 	if err != nil {
 		return true, err
 	}
@@ -134,8 +106,8 @@ func (e *Engine) searchGaps() (searched bool, err error) {
 	}
 	err = cmp.Or(err, v.close())
 
-	e.publishing.Lock()
-	defer e.publishing.Unlock()
+	e.creating.Lock()
+	defer e.creating.Unlock()
 	for _, put := range x.search.puts {
 		found.cut(put)
 	}
@@ -154,11 +126,11 @@ func (v *view) findGaps(found *gaps, part keyRange, whole *suspect) error {
 		return err
 	}
 	defer v.leave()
-	s := &scan{engine: v.engine, rev: v.revision, keysOnly: true, parts: []keyRange{part}}
-	err := s.open()
-	if err != nil {
-		return v.engine.store.health.check(err)
-	}
+	// The scan includes the open batch, whose earlier puts the search has not been told about.
+	s := v.engine.scan(v.scope, statemachine.RangeOptions{}, newest)
+	s.parts = []keyRange{part}
+	s.bare, s.measured = true, true
+	var err error
 	from := append([]byte{}, part.from...) // not nil: it becomes the end of another range
 	// A run of deletes next to a known gap extends that, however short it is. Otherwise each key that is
 	// put into a gap and deleted again would cost all later scans a seek.
@@ -181,9 +153,12 @@ func (v *view) findGaps(found *gaps, part keyRange, whole *suspect) error {
 			found.push(x)
 			found.limit()
 		}
-		passed += x.steps
+		passed = s.steps()
+		if s.ahead { // Pebble's last move has led beyond this key, so its steps may belong to the next gap.
+			passed -= s.lastMove
+		}
 		afterGap = false
 		s.lastDelete = 0
 	}
-	return v.engine.store.health.check(cmp.Or(err, s.iter.Close()))
+	return v.engine.store.health.check(cmp.Or(err, s.closeIterator()))
 }

@@ -42,8 +42,7 @@ func searchAll(t *testing.T, e *Engine) {
 
 // firstKey returns the first live key, and how many records the scan has passed to find it.
 func firstKey(t *testing.T, e *Engine, reverse bool) (key string, steps int) {
-	s, err := e.scan(e.scope, statemachine.RangeOptions{Reverse: reverse}, e.Revision())
-	require.NoError(t, err)
+	s := e.scan(e.scope, statemachine.RangeOptions{Reverse: reverse}, e.Revision())
 	item, _, err := s.next()
 	require.NoError(t, err)
 	key, steps = string(item.Key), s.steps()
@@ -178,8 +177,8 @@ func TestASearchDoesNotDelayTheSweeper(t *testing.T) {
 	swept, err := s.Engine(2, 1)
 	require.NoError(t, err)
 
-	searched.publishing.Lock()
-	defer searched.publishing.Unlock()
+	searched.creating.Lock()
+	defer searched.creating.Unlock()
 	searched.queueGapSearch(suspect{keyRange{from: []byte{}}, maxSearchKeys})
 	require.Eventually(t, func() bool { return len(searched.gaps.suspects) == 0 }, time.Minute, time.Millisecond)
 	commitKey(t, swept, true)

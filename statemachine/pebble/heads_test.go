@@ -84,7 +84,7 @@ func TestHeadsReturnAKeyOnlyWithItsLease(t *testing.T) {
 // growingHeads returns heads of two shards that may grow by a number of bytes.
 func growingHeads(bytes int64) *heads {
 	h := newHeads(2 * shardBytes)
-	newCache(16<<10, h, nil).allowGrowth(bytes, bytes)
+	newCache(16<<10, h).allowGrowth(bytes, bytes)
 	return h
 }
 

@@ -23,7 +23,7 @@ import (
 type health struct {
 	dir    string
 	logger *slog.Logger
-	// stopBytes and stopSublevels are where commits begin to wait.
+	// stopBytes is where folds begin to wait, and stopSublevels where commits do too.
 	stopBytes     int64
 	stopSublevels atomic.Int64
 	retry         time.Duration
@@ -31,23 +31,22 @@ type health struct {
 	fatal atomic.Pointer[failure] // set once, under writing
 	// writing is read-locked during each file change, so that fatal is set between two changes.
 	writing sync.RWMutex
-	// committed counts the bytes of all commits, and drained those that the write buffer has passed on.
-	// flushing and flushed are the values of drained when the last flush began and when the last flush
-	// that succeeded began: the bytes after flushed wait for the disk, give or take a memtable.
-	committed     atomic.Int64
-	drained       atomic.Int64
+	// load is what the engines hold, and commits counts their commits.
+	load    heldLoad
+	commits atomic.Uint64
+	// written counts the bytes that Pebble has got. flushing and flushed are its values when the last flush began and
+	// when the last flush that succeeded began: the bytes after flushed wait for the disk, give or take a memtable.
+	written       atomic.Int64
 	flushing      atomic.Int64
 	flushed       atomic.Int64
-	awaited       atomic.Int64 // commits wait until flushed reaches it; see Store.noteBatch
-	filled        atomic.Int64 // the value of committed when the write buffer was last full
-	sweepDue      atomic.Int64 // once committed reaches it, the sweeper goes on even if the disk is busy
+	awaited       atomic.Int64 // folds wait until flushed reaches it; see Store.noteBatch
 	sublevels     atomic.Int64 // of L0, as of the last check
 	compacting    atomic.Int64 // the compactions in progress
 	failing       atomic.Bool  // the last background job hit a temporary failure, such as a full disk
 	failures      atomic.Int64 // total number of such failures
 	retryingReads atomic.Int64 // writers that wait until they can read
 
-	// waiters counts the calls that wait for a drain, a flush or a compaction.
+	// waiters counts the calls that wait for a fold, a flush or a compaction.
 	waiters atomic.Int32
 	// searches counts the gets and ranges that have read Pebble.
 	searches atomic.Int64
@@ -75,6 +74,7 @@ func newHealth(dir string, opts Options) *health {
 		closing:   make(chan struct{}),
 		changed:   make(chan struct{}),
 	}
+	h.load.limits = newHeldLimits(opts.heldUnit())
 	h.stopSublevels.Store(stopSublevels)
 	if opts.NoCompactions {
 		h.stopSublevels.Store(math.MaxInt64) // or commits would wait for ever
@@ -223,28 +223,28 @@ func (h *health) isClosing() bool {
 	}
 }
 
-// noteCommit counts a commit of size bytes, wakes the sweeper if that makes it due, and returns the new total.
-func (h *health) noteCommit(size int64) int64 {
-	committed := h.committed.Add(size)
-	if due := h.sweepDue.Load(); committed-size < due && due <= committed {
-		h.signal()
-	}
-	return committed
-}
-
-// isBehind reports whether commits have to wait for flushes or compactions.
-func (h *health) isBehind() bool {
+// awaitsFlush reports whether Pebble has too much in memory for another fold.
+func (h *health) awaitsFlush() bool {
 	flushed := h.flushed.Load()
-	return h.committed.Load()-flushed >= h.stopBytes || flushed < h.awaited.Load() ||
-		h.sublevels.Load() >= h.stopSublevels.Load()
+	return h.written.Load()-flushed >= h.stopBytes || flushed < h.awaited.Load()
 }
 
-// admit blocks while too much data waits for the disk, so that Pebble never has to block a writer
+// isTooDeep reports whether L0 has too many sublevels.
+func (h *health) isTooDeep() bool { return h.sublevels.Load() >= h.stopSublevels.Load() }
+
+// isBehind reports whether folds have to wait for flushes or compactions.
+func (h *health) isBehind() bool { return h.awaitsFlush() || h.isTooDeep() }
+
+// stopsCommits reports whether commits have to wait. The depth of L0 counts too, because a call of Flush does not wait
+// for compactions.
+func (h *health) stopsCommits() bool { return h.load.reaches(loadFull) || h.isTooDeep() }
+
+// noFailureLimit is a count of out-of-space failures that is never reached; see waitWhile.
+const noFailureLimit = math.MaxInt64
+
+// waitWhile blocks until background work has ended a condition, so that Pebble never has to block a writer
 // itself. A writer that waits here can be told that the store has failed or is closing. It is told
 // that the disk is full once the count of out-of-space failures exceeds failures.
-func (h *health) admit(failures int64) error { return h.waitWhile(h.isBehind, failures) }
-
-// waitWhile is admit for any condition that background work ends.
 func (h *health) waitWhile(blocked func() bool, failures int64) error {
 	for {
 		changed := h.watch()
@@ -339,7 +339,7 @@ func (h *health) listener(wake func()) *pebble.EventListener {
 				_ = h.corrupt(info.Path, info.Details)
 			}
 		},
-		FlushBegin: func(pebble.FlushInfo) { h.flushing.Store(h.drained.Load()) },
+		FlushBegin: func(pebble.FlushInfo) { h.flushing.Store(h.written.Load()) },
 		FlushEnd: func(info pebble.FlushInfo) {
 			if info.Err == nil {
 				h.flushed.Store(h.flushing.Load())

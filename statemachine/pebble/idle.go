@@ -26,8 +26,8 @@ type reusableIterator struct {
 // iteratorUse says for which reads an iterator can be used again.
 type iteratorUse struct {
 	scope *cacheScope
-	// drained is the last generation of the write buffer that it sees.
-	drained uint64
+	// generation is the last value of Store.generation that it sees.
+	generation uint64
 	// forScans is set if each use gives it new bounds. An iterator for gets has those of the engine.
 	forScans bool
 	// directory is a hash of the directory of its first get. The keys of one directory tend to be in the same tables.
@@ -49,21 +49,21 @@ type idleIterators struct {
 	epoch uint64
 }
 
-// openIterator returns an iterator for a get of key, which sees at least a generation of the write buffer.
-func (e *Engine) openIterator(scope *cacheScope, drained uint64, key []byte) (iter reusableIterator, err error) {
+// openIterator returns an iterator for a get of key, which sees at least a value of Store.generation.
+func (e *Engine) openIterator(scope *cacheScope, generation uint64, key []byte) (iter reusableIterator, err error) {
 	directory := crc32.ChecksumIEEE(key[:bytes.LastIndexByte(key, '/')+1])
-	iter = e.store.idle.take(iteratorUse{scope: scope, drained: drained, directory: directory})
+	iter = e.store.idle.take(iteratorUse{scope: scope, generation: generation, directory: directory})
 	if iter.Iterator == nil {
 		iter.Iterator, err = e.store.db.NewIter(&e.points)
 	}
 	return iter, err
 }
 
-// openScanIterator returns an iterator with the given bounds, which it copies. It sees all that has been drained.
+// openScanIterator returns an iterator with the given bounds, which it copies. It sees all earlier folds.
 func (e *Engine) openScanIterator(scope *cacheScope, lower, upper []byte) (iter reusableIterator, err error) {
-	// An iterator sees no later writes, so it serves only until the next drain. All versions reach Pebble that way,
-	// also those of a restore. Store.Drop bypasses the buffer, but the next engine has another scope.
-	iter = e.store.idle.take(iteratorUse{scope: scope, drained: e.store.buffer.drained.Load(), forScans: true})
+	// An iterator sees no later writes, so it serves only until the next generation. That counts all batches,
+	// also those of a restore. Store.Drop bypasses the count, but the next engine has another scope.
+	iter = e.store.idle.take(iteratorUse{scope: scope, generation: e.store.generation.Load(), forScans: true})
 	if iter.Iterator == nil {
 		iter.Iterator, err = e.store.db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper})
 		return iter, err

@@ -27,14 +27,17 @@ func (e *Engine) Image() (statemachine.Image, error) {
 		return nil, err
 	}
 	defer e.store.leave()
-	if err := e.store.drain(); err != nil {
+	if err := e.store.health.err(); err != nil {
 		return nil, err
 	}
-	c := &cursor{from: bytes.Clone(e.lower)} // the cursor overwrites it
+	_, last := e.held.extent()
+	c := &cursor{from: bytes.Clone(e.lower), commit: last.commit} // The cursor overwrites from.
 	if err := e.attach(&c.reader, c.releaseAll); err != nil {
 		return nil, err
 	}
-	c.holdAttributes()
+	if e.hasAttributes.Load() {
+		c.attributes = e.held.openCut()
+	}
 	at := c.state
 	return image.New(image.Header{Applied: at.applied, Revision: at.revision, Compacted: at.compacted}, c), nil
 }
@@ -44,9 +47,11 @@ func (e *Engine) Image() (statemachine.Image, error) {
 // iterates backward.
 type cursor struct {
 	reader
-	from []byte // where the search for the next key starts
-	iter *pebble.Iterator
-	read int // bytes read by iter
+	// commit is the one that Pebble must have before the first read, or 0.
+	commit uint64
+	from   []byte // where the search for the next key starts
+	iter   *pebble.Iterator
+	read   int // bytes read by iter
 	// atNext means that iter is already at the first version after from, which saves a seek.
 	atNext bool
 
@@ -57,7 +62,7 @@ type cursor struct {
 
 	// attributes holds the attributes of the state, or is nil if there are none. inAttributes is
 	// set while iter reads them.
-	attributes   *pebble.Snapshot
+	attributes   *cut
 	inAttributes bool
 }
 
@@ -67,8 +72,30 @@ func (c *cursor) Next() (statemachine.Event, error) {
 		return statemachine.Event{}, err
 	}
 	defer c.leave()
+	if err := c.awaitFold(); err != nil {
+		return statemachine.Event{}, err
+	}
 	ev, err := c.next()
 	return ev, c.check(err)
+}
+
+// awaitFold passes the snapshot's commits to Pebble. The first read does that, because the writer must not wait for
+// it, and because a snapshot that a checkpoint replaces is never read.
+func (c *cursor) awaitFold() error {
+	if c.commit == 0 {
+		return nil
+	}
+	s := c.engine.store
+	if err := s.enter(); err != nil {
+		return err
+	}
+	defer s.leave()
+	if err := c.engine.foldUpTo(c.commit, s.health.closing); err != nil {
+		return err
+	}
+	raise(&c.engine.checkpoints.covered, c.commit)
+	c.commit = 0
+	return nil
 }
 
 // errCursorEnd is the end of a cursor's versions or attributes. It is distinct from io.EOF, which
@@ -178,7 +205,7 @@ func (c *cursor) Close() error { return c.close() }
 func (e *Engine) Restore(chunks statemachine.ChunkSource) error {
 	e.writer.Lock()
 	defer e.writer.Unlock()
-	if e.used {
+	if e.used || e.abandoned != nil {
 		return fmt.Errorf("%w: group %d, epoch %d", errNotEmpty, e.at.group, e.at.epoch)
 	}
 	reader, err := image.NewReader(chunks)
@@ -194,7 +221,7 @@ func (e *Engine) Restore(chunks statemachine.ChunkSource) error {
 	if err := r.run(reader); err != nil {
 		return err
 	}
-	e.drained.Store(uint64(at.revision))
+	e.held.begin(at)
 	e.counts.reset(at.revision)
 	e.mu.Lock()
 	e.state, e.swept, e.scope = at, sweepPoint{revision: at.compacted}, e.store.newScope()
@@ -217,7 +244,7 @@ type restore struct {
 }
 
 func (r *restore) run(reader *image.Reader) error {
-	size := r.engine.store.buffer.limit
+	size := r.engine.store.memTableBytes
 	r.writes = r.engine.store.db.NewBatch(pebble.WithMaxRetainedSizeBytes(2 * size))
 	r.changes = r.engine.store.db.NewBatch(pebble.WithMaxRetainedSizeBytes(2 * size))
 	for {
@@ -245,7 +272,7 @@ func (r *restore) run(reader *image.Reader) error {
 	return r.commit(r.writes)
 }
 
-// commit passes a batch to Pebble, because the cache does not have its keys, and empties it. On a
+// commit passes a batch to Pebble, and empties it. On a
 // full disk it fails instead of waiting: a restore holds up other work, such as the node's startup
 // or other groups' snapshots, and it can be started over.
 func (r *restore) commit(batch *pebble.Batch) error {
@@ -253,24 +280,39 @@ func (r *restore) commit(batch *pebble.Batch) error {
 		return nil
 	}
 	defer batch.Reset()
-	if _, err := r.engine.commit(batch, 0, r.engine.store.health.failures.Load()); err != nil {
+	s := r.engine.store
+	if err := s.awaitRoom(batch.Len(), s.health.failures.Load()); err != nil {
 		return err
 	}
-	return r.engine.drain()
+	if err := r.engine.enter(); err != nil {
+		return err
+	}
+	defer s.leave()
+	s.health.waiters.Add(1)
+	defer s.health.waiters.Add(-1)
+	s.lockFolds()
+	defer s.unlockFolds()
+	return r.engine.write(batch)
 }
 
 // write adds a version. If its revision is not compacted, it also adds a separate block for the
 // change, because the snapshot is in key order and the changes of a revision are not adjacent.
 func (r *restore) write(ev statemachine.Event) error {
 	ns := r.engine.ns
-	writeVersion(r.writes, ns, &r.scratch, ev)
+	r.scratch = ns.appendVersionKey(r.scratch[:0], ev.Item.Key, ev.Item.Mod)
+	keyBytes := len(r.scratch)
+	r.scratch = appendVersionHead(r.scratch, &ev)
+	op := r.writes.SetDeferred(keyBytes, len(r.scratch)-keyBytes+len(ev.Item.Value))
+	copy(op.Key, r.scratch[:keyBytes])
+	copy(op.Value[copy(op.Value, r.scratch[keyBytes:]):], ev.Item.Value)
+	_ = op.Finish() // It only fails for batches with an index.
 	if !bytes.Equal(ev.Item.Key, r.key) || r.last == 0 {
 		r.key, r.last = append(r.key[:0], ev.Item.Key...), 0
 	}
 	if ev.Item.Mod > r.state.compacted {
 		var block blockBuilder
 		block.add(change{key: r.key, rev: ev.Item.Mod, sub: ev.Sub, replaced: r.last, deleted: ev.Deleted})
-		r.scratch = block.appendTo(r.scratch[:0], nil)
+		r.scratch = block.appendTo(r.scratch[:0])
 		if err := r.changes.Set(ns.blockKey(ev.Item.Mod, ev.Sub), r.scratch, nil); err != nil {
 			return err
 		}
@@ -285,7 +327,7 @@ func (r *restore) write(ev statemachine.Event) error {
 // attribute writes an attribute.
 func (r *restore) attribute(a statemachine.Attribute) error {
 	r.engine.hasAttributes.Store(true)
-	r.scratch = r.engine.ns.appendAttributeKey(r.scratch[:0], a.Key)
+	r.scratch = r.engine.ns.appendUnversionedKey(r.scratch[:0], heldAttributes, a.Key)
 	if err := r.writes.Set(r.scratch, a.Value, nil); err != nil {
 		return err
 	}
@@ -295,7 +337,7 @@ func (r *restore) attribute(a statemachine.Attribute) error {
 // next commits the batches that are full.
 func (r *restore) next() error {
 	for _, batch := range []*pebble.Batch{r.writes, r.changes} {
-		if batch.Len() >= r.engine.store.buffer.limit/2 {
+		if batch.Len() >= r.engine.store.memTableBytes/2 {
 			if err := r.commit(batch); err != nil {
 				return err
 			}

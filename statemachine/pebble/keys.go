@@ -76,6 +76,12 @@ func (ns namespace) table(t byte) []byte {
 	return append(bytes.Clone(ns), t)
 }
 
+// appendUnversionedKey appends the key of a record of heldAttributes or heldLeases.
+func (ns namespace) appendUnversionedKey(dst []byte, table heldTable, key []byte) []byte {
+	dst = append(append(dst, ns...), [...]byte{heldAttributes: tableAttributes, heldLeases: tableLeases}[table])
+	return append(append(dst, key...), 0)
+}
+
 // appendPrefix appends the common prefix of all versions of a key. It sorts after the versions of
 // all lesser keys and before the key's own, so it also serves as a bound.
 func (ns namespace) appendPrefix(dst, key []byte) []byte {

@@ -7,7 +7,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"hash/maphash"
 	"math/rand/v2"
 	"syscall"
 	"testing"
@@ -80,28 +79,30 @@ type versioned struct {
 	layoutBase
 	blocks bool
 	iter   *pebble.Iterator
-	seen   overlay
+	seen   map[string]statemachine.Revision
 	block  blockBuilder
 }
 
 func (l *versioned) put(key, value []byte) {
 	if l.iter == nil {
 		l.iter = must(l.db.NewIter(&l.items))
-		l.seen.reset()
+		l.seen = map[string]statemachine.Revision{}
 	}
 	l.rev++
 	c := change{key: key, rev: l.rev}
-	if old, ok := l.seen.get(overlayKey(key)); ok {
-		c.replaced = old.Item.Mod
+	if old, ok := l.seen[string(key)]; ok {
+		c.replaced = old
 	} else {
 		l.buf = l.ns.appendVersionKey(l.buf[:0], key, newest)
 		if old, ok, err := readVersion(l.iter, l.buf, key); must(ok, err) {
 			c.replaced = old.Item.Mod
 		}
 	}
-	ev := statemachine.Event{Item: statemachine.Item{Key: l.seen.copy(key), Value: value, Mod: l.rev}}
-	l.seen.set(overlayKey(key), ev, false)
-	writeVersion(l.batch, l.ns, &l.buf, ev)
+	l.seen[string(key)] = l.rev
+	l.buf = l.ns.appendVersionKey(l.buf[:0], key, l.rev)
+	keyBytes := len(l.buf)
+	l.buf = append(appendVersionHead(l.buf, &statemachine.Event{Item: statemachine.Item{Mod: l.rev}}), value...)
+	done(l.batch.Set(l.buf[:keyBytes], l.buf[keyBytes:], nil))
 	l.block.add(c)
 	if !l.blocks {
 		l.endBlock()
@@ -109,7 +110,7 @@ func (l *versioned) put(key, value []byte) {
 }
 
 func (l *versioned) endBlock() {
-	l.buf = l.block.appendTo(l.buf[:0], nil)
+	l.buf = l.block.appendTo(l.buf[:0])
 	done(l.batch.Set(l.ns.blockKey(l.rev, 0), l.buf, nil))
 	l.block.reset()
 }
@@ -144,10 +145,10 @@ func (l *versioned) scan(from []byte, limit int) {
 
 func (l *versioned) compact() {
 	iter := must(l.db.NewIter(&l.index))
-	w := sweepWriter{ns: l.ns, batch: l.batch, floor: newest}
+	w := fold{engine: &Engine{ns: l.ns}, batch: l.batch}
 	for ok := iter.First(); ok; ok = iter.Next() {
-		must(w.block(iter))
-		if w.batch.Count() > sweepChanges {
+		must(w.sweepBlock(iter, newest))
+		if w.batch.Count() > 1024 {
 			l.apply()
 			w.batch = l.batch
 		}
@@ -349,12 +350,6 @@ func tableBytes(db *pebble.DB) (n int64) {
 		n += level.TablesSize
 	}
 	return n
-}
-
-var overlaySeed = maphash.MakeSeed()
-
-func overlayKey(key []byte) cacheKey {
-	return cacheKey{hash: maphash.Bytes(overlaySeed, key), key: key}
 }
 
 // readVersion reads the newest version of a key at or below the revision in seek.

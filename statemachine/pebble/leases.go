@@ -16,11 +16,14 @@ import (
 // it together with the keys. It is not in snapshots, and releases up to 0.5 change keys without it. So it must not be
 // read before SyncLeaseIndex has checked it.
 
-// appendLeaseKey appends the key of a record of the lease index.
-func (ns namespace) appendLeaseKey(dst []byte, lease uint64, key []byte) []byte {
-	dst = append(append(dst, ns...), tableLeases)
-	dst = binary.BigEndian.AppendUint64(dst, lease)
-	return append(append(dst, key...), 0)
+// appendLeaseKey appends the key of a record of the lease index, as heldLeases has it.
+func appendLeaseKey(dst []byte, lease uint64, key []byte) []byte {
+	return append(binary.BigEndian.AppendUint64(dst, lease), key...)
+}
+
+// appendLeaseRecord appends the same key as Pebble has it.
+func (ns namespace) appendLeaseRecord(dst []byte, lease uint64, key []byte) []byte {
+	return append(appendLeaseKey(append(append(dst, ns...), tableLeases), lease, key), 0)
 }
 
 // indexLease moves a key from one lease to another. 0 means no lease.
@@ -29,16 +32,16 @@ func (b *batch) indexLease(key []byte, from, to uint64) error {
 		return nil
 	}
 	if from != 0 {
-		b.scratch = b.engine.ns.appendLeaseKey(b.scratch[:0], from, key)
-		if err := b.writes.Delete(b.scratch, nil); err != nil {
-			return b.fail(err)
+		b.scratch = appendLeaseKey(b.scratch[:0], from, key)
+		if err := b.setUnversioned(heldLeases, b.scratch, nil); err != nil {
+			return err
 		}
 	}
 	if to == 0 {
 		return nil
 	}
-	b.scratch = b.engine.ns.appendLeaseKey(b.scratch[:0], to, key)
-	return b.fail(b.writes.Set(b.scratch, nil, nil))
+	b.scratch = appendLeaseKey(b.scratch[:0], to, key)
+	return b.setUnversioned(heldLeases, b.scratch, []byte{})
 }
 
 // LeaseOf returns the lease of a key, or 0. Unlike Get, it reads the disk only if a write of the key would.
@@ -46,12 +49,8 @@ func (b *batch) LeaseOf(key []byte) (uint64, error) {
 	if b.err != nil {
 		return 0, b.err
 	}
-	k := b.keyOf(key)
-	if ev, ok := b.overlay.get(k); ok {
-		return ev.Item.Lease, nil
-	}
-	if ev, ok := b.remembered(k); ok {
-		return ev.Item.Lease, nil
+	if latest := (keyHead{}); b.remembered(b.keyOf(key), &latest) {
+		return latest.lease, nil
 	}
 	ev, err := b.read(func() (statemachine.Event, error) { return b.points.get(key, newest) })
 	return ev.Item.Lease, err
@@ -74,7 +73,7 @@ func (b *batch) LeaseKeys(lease uint64, from []byte, fn func(key []byte) bool) e
 		if !more { // Only the end of the scan has failed.
 			return nil
 		}
-		return e.leaseKeys(b.base.revision, lease, next, func(key []byte) bool {
+		return e.leaseKeys(lease, next, func(key []byte) bool {
 			next = append(append(next[:0], key...), 0)
 			more = fn(key)
 			return more
@@ -89,20 +88,60 @@ func (v *view) LeaseKeys(lease uint64, from []byte, fn func(key []byte) bool) er
 		return err
 	}
 	defer v.leave()
-	return v.engine.leaseKeys(v.revision, lease, from, fn)
+	return v.engine.leaseKeys(lease, from, fn)
 }
 
-func (e *Engine) leaseKeys(rev statemachine.Revision, lease uint64, from []byte, fn func(key []byte) bool) error {
-	if err := e.drainUpTo(rev); err != nil {
-		return err
-	}
-	upper := e.ns.table(tableLeases + 1)
+// leaseKeys is LeaseKeys at the last commit.
+func (e *Engine) leaseKeys(lease uint64, from []byte, fn func(key []byte) bool) error {
+	left := keyRange{from: appendLeaseKey(nil, lease, from)}
 	if next := lease + 1; next != 0 {
-		upper = e.ns.appendLeaseKey(nil, next, nil)
+		left.to = appendLeaseKey(nil, next, nil)
 	}
-	return e.visitRecords(e.ns.appendLeaseKey(nil, lease, from), upper, func(record []byte) bool {
-		return fn(record[len(e.ns)+1+8 : len(record)-1])
-	})
+	c := e.held.openCut()
+	var held []heldKey
+	var err error
+	for more := true; more && left.from != nil && err == nil; {
+		part := left
+		held, left.from = e.held.collect(held[:0], heldLeases, left, false, heldBound{newest, c.versions}, maxHeldKeys)
+		if left.from != nil {
+			part.to = left.from
+		}
+		more, err = e.mergeLeaseKeys(c, part, held, fn)
+	}
+	return e.store.health.check(cmp.Or(err, e.held.closeCut(c)))
+}
+
+// mergeLeaseKeys visits a part of the lease index, whose held records take precedence over Pebble's. It reports
+// whether fn wants more.
+func (e *Engine) mergeLeaseKeys(c *cut, part keyRange, held []heldKey, fn func(key []byte) bool) (bool, error) {
+	opts := pebble.IterOptions{
+		LowerBound: e.ns.appendUnversionedKey(nil, heldLeases, part.from), UpperBound: e.ns.table(tableLeases + 1),
+	}
+	if part.to != nil {
+		opts.UpperBound = e.ns.appendUnversionedKey(nil, heldLeases, part.to)
+	}
+	iter, err := e.held.iterate(c, &opts)
+	if err != nil {
+		return false, err
+	}
+	more := true
+	for iter.First(); more && iter.Error() == nil && (iter.Valid() || len(held) > 0); {
+		var stored []byte
+		if iter.Valid() {
+			stored = iter.Key()[len(e.ns)+1 : len(iter.Key())-1]
+		}
+		if len(held) == 0 || (stored != nil && bytes.Compare(stored, held[0].key) < 0) {
+			more = fn(stored[8:])
+			iter.Next()
+			continue
+		}
+		more = held[0].flags.deleted() || fn(held[0].key[8:])
+		if bytes.Equal(stored, held[0].key) {
+			iter.Next()
+		}
+		held = held[1:]
+	}
+	return more, iter.Close()
 }
 
 // visitRecords calls fn for the keys that Pebble has in [lower, upper), until fn returns false.
@@ -129,7 +168,7 @@ func (v *view) SyncLeaseIndex(all leasedKeys) error {
 		return err
 	}
 	defer e.store.leave()
-	if err := e.store.drain(); err != nil {
+	if err := e.foldUpTo(allCommits, e.store.health.closing); err != nil {
 		return err
 	}
 	var want, have uint64 // sums of hashes, since the orders differ
@@ -137,7 +176,7 @@ func (v *view) SyncLeaseIndex(all leasedKeys) error {
 	var scratch []byte
 	seed := maphash.MakeSeed()
 	err := all(func(lease uint64, key []byte) bool {
-		scratch = e.ns.appendLeaseKey(scratch[:0], lease, key)
+		scratch = e.ns.appendLeaseRecord(scratch[:0], lease, key)
 		want += maphash.Bytes(seed, scratch)
 		size += uint64(len(scratch))
 		return true
@@ -170,11 +209,11 @@ func (v *view) SyncLeaseIndex(all leasedKeys) error {
 
 // fillLeaseIndex adds keys to the lease index, in batches like those of a restore.
 func (e *Engine) fillLeaseIndex(all leasedKeys) error {
-	size := e.store.buffer.limit
+	size := e.store.memTableBytes
 	r := restore{engine: e, writes: e.store.db.NewBatch(pebble.WithMaxRetainedSizeBytes(2 * size))}
 	var failed error
 	err := all(func(lease uint64, key []byte) bool {
-		r.scratch = e.ns.appendLeaseKey(r.scratch[:0], lease, key)
+		r.scratch = e.ns.appendLeaseRecord(r.scratch[:0], lease, key)
 		failed = r.writes.Set(r.scratch, nil, nil)
 		if failed == nil && r.writes.Len() >= size/2 {
 			failed = r.commit(r.writes)

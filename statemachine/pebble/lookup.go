@@ -76,8 +76,7 @@ func (e *Engine) GetCached(buf, key []byte) (
 		covered := scope.covers(at.revision)
 		c := e.store.cache.get(e.store.cache.keyOf(scope, key), at.revision, &buf)
 		switch {
-		case c.Item.Mod > at.revision:
-			e.awaitCommit()
+		case c.Item.Mod > at.revision: // A batch has written the key, and may have committed by now.
 		case !c.found && scope.lacks(key, at.revision): // A newer filter does not answer for this revision.
 			return item, at.revision, at.applied, true
 		case !c.found:
@@ -91,12 +90,6 @@ func (e *Engine) GetCached(buf, key []byte) (
 	return item, 0, 0, false
 }
 
-// awaitCommit waits until a commit that has begun to change the cache is visible.
-func (e *Engine) awaitCommit() {
-	e.publishing.Lock()
-	defer e.publishing.Unlock()
-}
-
 // pointReader reads single keys for a view or a batch. It is not safe for concurrent use.
 type pointReader struct {
 	engine *Engine
@@ -105,10 +98,11 @@ type pointReader struct {
 	iter reusableIterator
 	// seek and copied are reused memory.
 	seek, copied []byte
+	log          logReader
 }
 
-// get returns the version of a key that is visible at a committed revision, or a delete if there is
-// none. It is valid until the next call. The errors are Pebble's.
+// get returns the version of a key that is visible at a revision, or a delete if there is none. It is valid until
+// the next call. The errors are Pebble's and the log's.
 func (p *pointReader) get(key []byte, rev statemachine.Revision) (statemachine.Event, error) {
 	cache := p.engine.store.cache
 	k, covered := cache.keyOf(p.scope, key), p.scope.covers(rev)
@@ -117,9 +111,6 @@ func (p *pointReader) get(key []byte, rev statemachine.Revision) (statemachine.E
 	case c.whole && c.Item.Mod <= rev:
 		return c.Event, nil
 	case c.found:
-		if err := p.engine.drainUpTo(min(rev, c.Item.Mod)); err != nil {
-			return c.Event, err
-		}
 		return p.read(key, rev)
 	case covered && c.evictions == 0, p.scope.lacks(key, rev):
 		return statemachine.Event{Deleted: true}, nil
@@ -143,22 +134,46 @@ func (p *pointReader) get(key []byte, rev statemachine.Revision) (statemachine.E
 
 // readMissed reads the latest version of a key that is not cached.
 func (p *pointReader) readMissed(key []byte) (statemachine.Event, error) {
-	p.engine.store.health.searches.Add(1)
 	if p.scope.misses.Add(1) == preloadAfter {
 		notify(p.engine.store.search)
 	}
 	return p.read(key, newest)
 }
 
-// read is get for what Pebble has.
-func (p *pointReader) read(key []byte, rev statemachine.Revision) (ev statemachine.Event, err error) {
-	p.engine.store.blocks.noteRead(tableBlockBytes)
+// read is get without the cache.
+func (p *pointReader) read(key []byte, rev statemachine.Revision) (statemachine.Event, error) {
+	h := &p.engine.held
+	if v, found := h.find(key, atRevision(rev)); found {
+		if ev, held, err := p.log.event(h, v); held || err != nil {
+			return ev, err
+		}
+		return p.read(key, rev) // A fold has just removed it.
+	}
+	return p.readStored(key, rev)
+}
+
+// readHeld returns a version that a scan has found to be held.
+func (p *pointReader) readHeld(k heldKey) (statemachine.Event, error) {
+	cache := p.engine.store.cache
+	if c := cache.get(cache.keyOf(p.scope, k.key), k.rev, &p.copied); c.whole && c.Item.Mod == k.rev {
+		return c.Event, nil
+	}
+	if ev, held, err := p.log.event(&p.engine.held, k.heldVersion); held || err != nil {
+		return ev, err
+	}
+	return p.readStored(k.key, k.rev)
+}
+
+// readStored is get for what Pebble has.
+func (p *pointReader) readStored(key []byte, rev statemachine.Revision) (ev statemachine.Event, err error) {
 	e := p.engine
-	if drained := e.store.buffer.drained.Load(); !p.isOpen() || p.iter.drained != drained {
+	e.store.health.searches.Add(1)
+	e.store.blocks.noteRead(tableBlockBytes)
+	if generation := e.store.generation.Load(); !p.isOpen() || p.iter.generation != generation {
 		if err := p.close(); err != nil {
 			return ev, err
 		}
-		if p.iter, err = e.openIterator(p.scope, drained, key); err != nil {
+		if p.iter, err = e.openIterator(p.scope, generation, key); err != nil {
 			return ev, err
 		}
 	}

@@ -73,7 +73,7 @@ func (o *orders) imageWhileHistoryGoes(t *testing.T, together func(...func())) {
 func admitWhileCompacted(t *testing.T, together func(...func())) {
 	h := newHealth("dir", Options{}.withDefaults())
 	h.sublevels.Store(stopSublevels)
-	together(func() { require.NoError(t, h.admit(noFailureLimit)) }, func() {
+	together(func() { require.NoError(t, h.waitWhile(h.stopsCommits, noFailureLimit)) }, func() {
 		h.sublevels.Store(0)
 		h.signal()
 	})
@@ -111,8 +111,10 @@ func requireLatest(t *testing.T, e *Engine) {
 
 // emptyCache replaces the store's cache with a new one, as a restart would.
 func (o *orders) emptyCache(t *testing.T) {
-	require.NoError(t, o.store.drain())
-	o.store.cache = newCache(16<<10, newHeads(1), &o.store.buffer.drained)
+	for _, e := range o.store.open() {
+		foldAll(t, e)
+	}
+	o.store.cache = newCache(16<<10, newHeads(1))
 }
 
 func (o *orders) getDuringCommit(t *testing.T, together func(...func())) {
@@ -130,7 +132,7 @@ func (o *orders) missDuringEviction(t *testing.T, together func(...func())) {
 	k := c.keyOf(e.scope, []byte("k"))
 	together(func() { requireLatest(t, e) }, func() {
 		commitKey(t, e, false)
-		require.NoError(t, o.store.drain())
+		foldAll(t, e)
 		s := c.lock(k)
 		s.remove(s.find(k))
 		s.evictions++
@@ -176,14 +178,13 @@ func putDuringFilterBuild(t *testing.T, together func(...func())) {
 func dropDuringSweep(t *testing.T, together func(...func())) {
 	e := (&orders{store: openOrders(t)}).engine(t)
 	commitKey(t, e, true)
-	writes, _, err := e.sweepBatch(sweepPoint{}, 1)
-	require.NoError(t, err)
 	together(func() {
-		if _, err := e.commit(writes, 0, noFailureLimit); err != nil {
+		if _, err := e.sweepStep(); err != nil {
 			require.ErrorIs(t, err, statemachine.ErrClosed)
 		}
 	}, func() {
 		require.NoError(t, e.Close())
+		e.store.discard(e)
 		_, err := e.store.erase(e.at, e.ns)
 		require.NoError(t, err)
 	})

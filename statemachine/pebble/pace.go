@@ -6,7 +6,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// At full speed, a sort, a flush or a compaction takes a processor from the commits, on all replicas at the same
+// At full speed, a fold, a flush or a compaction takes a processor from the commits, on all replicas at the same
 // moment. So each pauses after a step, for pauseFactor times as long as that took, and at most for maxPause.
 const (
 	pauseFactor = 3
@@ -19,20 +19,20 @@ const (
 	compactionCategory vfs.DiskWriteCategory = "pebble-compaction"
 )
 
-// pacer slows one job down, a sort or the writing of a table, while commits arrive.
+// pacer slows one job down, a fold or the writing of a table, while commits arrive.
 type pacer struct {
 	health *health
 	// resumed is when the current step began.
 	resumed time.Time
-	// committed is the last value of health.committed, and busyUntil is busyPeriod after that was seen.
-	committed int64
+	// commits is the last value of health.commits, and busyUntil is busyPeriod after that was seen.
+	commits   uint64
 	busyUntil time.Time
 	// searches is health.searches as of the start of the job.
 	searches int64
 }
 
 func newPacer(h *health) *pacer {
-	return &pacer{health: h, resumed: time.Now(), committed: h.committed.Load(), searches: h.searches.Load()}
+	return &pacer{health: h, resumed: time.Now(), commits: h.commits.Load(), searches: h.searches.Load()}
 }
 
 // endStep blocks for the pause after a step, and reports whether there was one.
@@ -49,8 +49,8 @@ func (p *pacer) endStep() (paused bool) {
 
 func (p *pacer) mayPause() bool {
 	now := time.Now()
-	if committed := p.health.committed.Load(); committed != p.committed {
-		p.committed = committed
+	if commits := p.health.commits.Load(); commits != p.commits {
+		p.commits = commits
 		p.busyUntil = now.Add(busyPeriod)
 	}
 	searched := p.health.searches.Load()-p.searches > fewSearches
@@ -62,14 +62,13 @@ func (h *health) hasSlack() bool {
 	if h.waiters.Load() > 0 || h.failing.Load() || h.isClosing() {
 		return false
 	}
-	flushed := h.flushed.Load()
-	return h.committed.Load()-flushed < h.stopBytes*2/3 && flushed >= h.awaited.Load() &&
+	return !h.load.reaches(loadHurries) && h.flushed.Load() >= h.awaited.Load() &&
 		h.sublevels.Load() < h.stopSublevels.Load()/3*2
 }
 
-// isFlushingBatch reports whether a full write buffer is on its way to the disk.
+// isFlushingBatch reports whether a large batch is on its way to the disk.
 func (h *health) isFlushingBatch() bool {
-	return h.drained.Load()-h.flushed.Load() >= h.stopBytes/stopMemTables
+	return h.written.Load()-h.flushed.Load() >= h.stopBytes/stopMemTables
 }
 
 // pacedFile is a table for which each write ends a step.
@@ -81,7 +80,7 @@ type pacedFile struct {
 
 func (f pacedFile) Write(p []byte) (int, error) {
 	paused := f.pacer.endStep()
-	// A compaction also waits for a sort and its flush, or their shares of the processor would add up.
+	// A compaction also waits for the flush of a fold, or their shares of the processor would add up.
 	for paused && f.category == compactionCategory && f.pacer.health.isFlushingBatch() && f.pacer.mayPause() {
 		f.pacer.health.sleep(maxPause)
 	}

@@ -10,21 +10,23 @@ import (
 
 func TestBackgroundWorkPausesOnlyForCommitsThatDoNotNeedIt(t *testing.T) {
 	for name, c := range map[string]struct {
-		committed, sublevels, searches int64
-		waiters                        int32
-		pause                          time.Duration
+		commits                   uint64
+		held, sublevels, searches int64
+		waiters                   int32
+		pause                     time.Duration
 	}{
-		"busy":                 {committed: 1, pause: pauseFactor * time.Millisecond},
-		"idle":                 {},
-		"flushes are behind":   {committed: 16 << 20},
-		"reads miss the cache": {committed: 1, searches: 2 * fewSearches},
-		"a flush is awaited":   {committed: 1, waiters: 1},
-		"L0 is deep":           {committed: 1, sublevels: 16},
+		"busy":                  {commits: 1, pause: pauseFactor * time.Millisecond},
+		"idle":                  {},
+		"commits may soon wait": {commits: 1, held: 3 << 18},
+		"reads miss the cache":  {commits: 1, searches: 2 * fewSearches},
+		"a flush is awaited":    {commits: 1, waiters: 1},
+		"L0 is deep":            {commits: 1, sublevels: 16},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			h := newHealth("", Options{}.withDefaults())
 			p := newPacer(h)
-			h.committed.Store(c.committed)
+			h.commits.Store(c.commits)
+			h.load.change(heldUsage{}, heldUsage{versions: c.held, engines: 1})
 			h.sublevels.Store(c.sublevels)
 			h.searches.Store(c.searches)
 			h.waiters.Store(c.waiters)

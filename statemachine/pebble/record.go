@@ -49,7 +49,7 @@ const (
 )
 
 // appendVersionHead encodes a version without its value.
-func appendVersionHead(dst []byte, ev statemachine.Event) []byte {
+func appendVersionHead(dst []byte, ev *statemachine.Event) []byte {
 	if ev.Deleted {
 		return binary.AppendUvarint(append(dst, versionDeleted), uint64(ev.Sub))
 	}
@@ -137,15 +137,8 @@ func (b *blockBuilder) add(c change) {
 	b.rows++
 }
 
-// appendTo appends the block, with a state unless nil.
-func (b *blockBuilder) appendTo(dst []byte, s *state) []byte {
-	if s == nil {
-		dst = append(dst, 0)
-	} else {
-		dst = appendState(append(dst, blockStated), *s)
-	}
-	return append(dst, b.buf...)
-}
+// appendTo appends the block. It has no state, which only releases up to 0.12 have put there.
+func (b *blockBuilder) appendTo(dst []byte) []byte { return append(append(dst, 0), b.buf...) }
 
 // blockReader decodes a block.
 type blockReader struct {

@@ -17,7 +17,7 @@ func TestVersionsComeBackAsTheyWere(t *testing.T) {
 		{Item: statemachine.Item{Key: []byte("k"), Value: []byte{0}, Create: 1, Mod: newest, Version: math.MaxUint64}, Sub: math.MaxUint32},
 		{Item: statemachine.Item{Key: []byte("k"), Mod: 5}, Sub: 1, Deleted: true},
 	} {
-		record := append(appendVersionHead(nil, ev), ev.Item.Value...)
+		record := append(appendVersionHead(nil, &ev), ev.Item.Value...)
 		got, err := decodeVersion(ev.Item.Key, ev.Item.Mod, record)
 		require.NoError(t, err)
 		require.Equal(t, ev, got)
@@ -43,7 +43,7 @@ func TestBlocksComeBackAsTheyWere(t *testing.T) {
 		b.add(c)
 	}
 	for _, said := range []*state{nil, {applied: 9, revision: 1 << 50, compacted: 2}} {
-		record := b.appendTo(nil, said)
+		record := statedBlock(&b, said)
 		r, err := readBlock(record)
 		require.NoError(t, err)
 		require.Equal(t, said, r.blockState)
@@ -84,7 +84,7 @@ func FuzzVersion(f *testing.F) {
 		{Item: statemachine.Item{Value: []byte{}, Create: 1, Mod: 1, Version: 1}},
 		{Item: statemachine.Item{Mod: 5}, Sub: 1, Deleted: true},
 	} {
-		f.Add(uint64(ev.Item.Mod), append(appendVersionHead(nil, ev), ev.Item.Value...))
+		f.Add(uint64(ev.Item.Mod), append(appendVersionHead(nil, &ev), ev.Item.Value...))
 	}
 	f.Fuzz(func(t *testing.T, mod uint64, record []byte) {
 		ev, err := decodeVersion([]byte("k"), statemachine.Revision(mod), record)
@@ -93,10 +93,18 @@ func FuzzVersion(f *testing.F) {
 			return
 		}
 		require.LessOrEqual(t, len(ev.Item.Value), len(record))
-		again, err := decodeVersion([]byte("k"), statemachine.Revision(mod), append(appendVersionHead(nil, ev), ev.Item.Value...))
+		again, err := decodeVersion([]byte("k"), statemachine.Revision(mod), append(appendVersionHead(nil, &ev), ev.Item.Value...))
 		require.NoError(t, err)
 		require.Equal(t, ev, again)
 	})
+}
+
+// statedBlock encodes a block with a state unless that is nil, as releases up to 0.12 do.
+func statedBlock(b *blockBuilder, s *state) []byte {
+	if s == nil {
+		return b.appendTo(nil)
+	}
+	return append(appendState([]byte{blockStated}, *s), b.buf...)
 }
 
 // FuzzBlock: what is read of a block is written and read again as the same.
@@ -104,8 +112,8 @@ func FuzzBlock(f *testing.F) {
 	var b blockBuilder
 	b.add(change{key: []byte("a"), rev: 3})
 	b.add(change{key: []byte("bb"), rev: 4, replaced: 3, deleted: true})
-	f.Add(b.appendTo(nil, nil))
-	f.Add(b.appendTo(nil, &state{applied: 9, revision: 4, compacted: 2}))
+	f.Add(b.appendTo(nil))
+	f.Add(statedBlock(&b, &state{applied: 9, revision: 4, compacted: 2}))
 	f.Add([]byte{blockStated, 1, 1})
 	f.Fuzz(func(t *testing.T, record []byte) {
 		changes, err := decodeAll(record)
@@ -119,7 +127,7 @@ func FuzzBlock(f *testing.F) {
 		for _, c := range changes {
 			b.add(c)
 		}
-		written := b.appendTo(nil, head.blockState)
+		written := statedBlock(&b, head.blockState)
 		again, err := decodeAll(written)
 		require.NoError(t, err)
 		require.Equal(t, changes, again)

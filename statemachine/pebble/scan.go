@@ -2,6 +2,7 @@ package pebble
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -24,11 +25,13 @@ func versionAt(iter *pebble.Iterator, key []byte) (statemachine.Event, error) {
 	return ev, err
 }
 
-// scan walks the live items of a range of keys at a revision.
+// scan walks the live items of a range of keys at a revision. This file reads Pebble, and scan_merge.go adds the held
+// keys.
 type scan struct {
+	scanMerge
 	engine *Engine
 	scope  *cacheScope
-	iter   *pebble.Iterator // nil for an empty range, and after close
+	iter   *pebble.Iterator // nil before the first part, and after close
 	use    iteratorUse
 	// earlierSteps is how many records the iterator has passed for other scans.
 	earlierSteps int
@@ -41,7 +44,7 @@ type scan struct {
 	// whole is the range, in the caller's memory. returned counts the items.
 	whole    keyRange
 	returned int
-	// lastDelete is the highest revision of the deletes that were passed in ascending order.
+	// lastDelete is the highest revision of the deletes that were passed.
 	lastDelete statemachine.Revision
 	// passed is the result of steps after the last move in reverse.
 	passed int
@@ -59,51 +62,49 @@ type scan struct {
 	prefix, value, seek []byte
 }
 
-// scan starts a scan at a committed revision. The caller must be between enter and leave, and must
-// close the scan.
-func (e *Engine) scan(scope *cacheScope, opts statemachine.RangeOptions, rev statemachine.Revision) (*scan, error) {
+// scan starts a scan. The caller must be between enter and leave, and must close the scan.
+func (e *Engine) scan(scope *cacheScope, opts statemachine.RangeOptions, rev statemachine.Revision) *scan {
 	s := &scan{engine: e, scope: scope, rev: rev, reverse: opts.Reverse, keysOnly: opts.KeysOnly,
 		whole: keyRange{opts.From, opts.To}}
+	s.points.engine, s.points.scope = e, scope
 	s.parts = e.gaps.around(s.onePart[:0], s.whole, rev)
-	if len(s.parts) == 0 {
-		s.ended = true
-		return s, nil
-	}
-	return s, s.open()
+	s.ahead = true // It is at the end of an empty part.
+	return s
 }
 
-// open opens the iterator for the first part.
-func (s *scan) open() error {
-	if err := s.engine.drainUpTo(s.rev); err != nil {
+// beginPart begins the next part.
+func (s *scan) beginPart() error {
+	part := s.parts[0]
+	if s.reverse {
+		part = s.takeLastPart()
+	}
+	part = s.takeHeld(part)
+	s.started = false
+	e := s.engine
+	s.seek = slices.Grow(s.seek[:0], 2*(len(e.ns)+2)+len(part.from)+len(part.to))
+	lower, upper := e.ns.appendPrefix(s.seek, part.from), e.upper
+	if part.to != nil {
+		upper = e.ns.appendPrefix(lower[len(lower):], part.to)
+	}
+	// The iterator must have every fold that has removed keys before takeHeld.
+	if s.iter != nil && s.use.generation == e.store.generation.Load() {
+		s.iter.SetBounds(lower, upper)
+		s.passed = s.steps()
+		return nil
+	}
+	s.heldSteps = s.steps()
+	if err := s.closeIterator(); err != nil {
 		return err
 	}
-	s.engine.store.health.searches.Add(1)
-	lower, upper := s.nextPart()
-	iter, err := s.engine.openScanIterator(s.scope, lower, upper)
+	e.store.health.searches.Add(1)
+	iter, err := e.openScanIterator(s.scope, lower, upper)
 	if err != nil {
 		return err
 	}
 	s.iter, s.use = iter.Iterator, iter.iteratorUse
-	s.earlierSteps = s.steps()
+	s.earlierSteps = iteratorSteps(s.iter)
+	s.passed = s.steps()
 	return nil
-}
-
-// nextPart begins the next part, and returns its bounds. They are valid until the scan's next move.
-func (s *scan) nextPart() (lower, upper []byte) {
-	var part keyRange
-	if s.reverse {
-		part = s.takeLastPart()
-	} else {
-		part, s.parts = s.parts[0], s.parts[1:]
-	}
-	s.started = false
-	ns := s.engine.ns
-	s.seek = slices.Grow(s.seek[:0], 2*(len(ns)+2)+len(part.from)+len(part.to))
-	lower = ns.appendPrefix(s.seek, part.from)
-	if part.to == nil {
-		return lower, s.engine.upper
-	}
-	return lower, ns.appendPrefix(lower[len(lower):], part.to)
 }
 
 // takeLastPart removes and returns the end of the last part: a crowded key, or the keys after the last one.
@@ -126,18 +127,26 @@ func (s *scan) takeLastPart() keyRange {
 	return part
 }
 
-// steps returns about how many records the scan has passed, including those that Pebble has hidden.
-func (s *scan) steps() int {
-	stats := s.iter.Stats()
+// iteratorSteps returns about how many records an iterator has passed, including those that Pebble has hidden.
+func iteratorSteps(iter *pebble.Iterator) int {
+	stats := iter.Stats()
 	seeks := stats.ForwardSeekCount[pebble.InterfaceCall] + stats.ReverseSeekCount[pebble.InterfaceCall]
 	return stats.ForwardStepCount[pebble.InternalIterCall] + stats.ReverseStepCount[pebble.InternalIterCall] +
-		seekSteps*seeks - s.earlierSteps
+		seekSteps*seeks
+}
+
+// steps returns about how many records the scan has passed.
+func (s *scan) steps() int {
+	if s.iter == nil {
+		return s.heldSteps
+	}
+	return s.heldSteps + iteratorSteps(s.iter) - s.earlierSteps
 }
 
 // close ends the scan. If it was slow, it queues the range that it covered for a search for gaps.
 func (s *scan) close() error {
 	if s.iter == nil {
-		return nil
+		return s.points.close()
 	}
 	if s.ended && s.returned == 0 && s.whole.isName() {
 		s.engine.searchedInVain(s.scope)
@@ -155,40 +164,29 @@ func (s *scan) close() error {
 		} else if s.reverse && len(s.parts) > 0 {
 			// It has stopped at the start of a part. The parts before that could use up the search's live keys.
 			covered.from = s.parts[len(s.parts)-1].to
+		} else if len(s.parts) > 0 {
+			covered.to = s.parts[0].from
 		}
 		own := keyRange{append([]byte{}, covered.from...), bytes.Clone(covered.to)}
 		s.engine.queueGapSearch(suspect{own, s.returned + maxSearchKeys})
 	}
+	return cmp.Or(s.closeIterator(), s.points.close())
+}
+
+func (s *scan) closeIterator() error {
+	if s.iter == nil {
+		return nil
+	}
 	iter := reusableIterator{s.iter, s.use}
 	s.iter = nil // Another scan may get it.
-	if s.earlierSteps+steps >= maxIteratorSteps {
+	if iteratorSteps(iter.Iterator) >= maxIteratorSteps {
 		return iter.Close()
 	}
 	return s.engine.store.idle.release(iter)
 }
 
-// next returns the next item, which is valid until the following call. ok is false after the last.
-func (s *scan) next() (item statemachine.Item, ok bool, err error) {
-	for !s.ended {
-		if s.backwards {
-			item, ok, err = s.backward()
-		} else {
-			item, ok, err = s.forward()
-		}
-		if ok || err != nil {
-			s.returned++
-			return item, ok, err
-		}
-		s.ended = len(s.parts) == 0
-		if !s.ended {
-			s.iter.SetBounds(s.nextPart())
-			s.passed = s.steps()
-		}
-	}
-	return item, false, nil
-}
-
-func (s *scan) forward() (item statemachine.Item, ok bool, err error) {
+// forward returns the visible version of Pebble's next key in the part, which may be a delete.
+func (s *scan) forward() (ev statemachine.Event, ok bool, err error) {
 	if s.started {
 		ok = s.iter.NextPrefix()
 	} else {
@@ -203,30 +201,15 @@ func (s *scan) forward() (item statemachine.Item, ok bool, err error) {
 			ok = s.iter.SeekGE(s.seek)
 			continue
 		}
-		ev, err := versionAt(s.iter, s.engine.ns.userKey(prefix))
-		if err != nil {
-			return item, false, err
-		}
-		if !ev.Deleted {
-			return s.stripValue(ev.Item), true, nil
-		}
-		s.lastDelete = max(s.lastDelete, mod)
-		ok = s.iter.NextPrefix()
+		ev, err = versionAt(s.iter, s.engine.ns.userKey(prefix))
+		return ev, err == nil, err
 	}
-	return item, false, s.iter.Error()
-}
-
-// stripValue drops the value if only keys were requested.
-func (s *scan) stripValue(item statemachine.Item) statemachine.Item {
-	if s.keysOnly {
-		item.Value = nil
-	}
-	return item
+	return ev, false, s.iter.Error()
 }
 
 // backward iterates from the last key down. In that direction, a key's oldest version comes first.
 // Most keys have few, so each is kept until the next step shows whether there are more.
-func (s *scan) backward() (item statemachine.Item, ok bool, err error) {
+func (s *scan) backward() (ev statemachine.Event, ok bool, err error) {
 	if !s.started {
 		s.started = true
 		ok = s.movedBack(s.iter.Last())
@@ -236,12 +219,9 @@ func (s *scan) backward() (item statemachine.Item, ok bool, err error) {
 		ok = s.movedBack(s.iter.SeekLT(s.prefix))
 	}
 	for ok {
-		ev, live, err := s.newestBackward()
-		if err != nil {
-			return item, false, err
-		}
-		if live {
-			return s.stripValue(ev.Item), true, nil
+		ev, found, err := s.newestBackward()
+		if found || err != nil {
+			return ev, found, err
 		}
 		if s.ready {
 			ok = s.iter.Valid()
@@ -249,7 +229,7 @@ func (s *scan) backward() (item statemachine.Item, ok bool, err error) {
 			ok = s.movedBack(s.iter.SeekLT(s.prefix))
 		}
 	}
-	return item, false, s.iter.Error()
+	return ev, false, s.iter.Error()
 }
 
 // movedBack takes and returns the result of a move in reverse. If the move was long, the key that it
@@ -269,7 +249,7 @@ const fewVersions = 16
 
 // newestBackward reads the visible version of a key. The iterator must be at its oldest version. It
 // also moves to the previous key if that is cheap; see ready.
-func (s *scan) newestBackward() (ev statemachine.Event, live bool, err error) {
+func (s *scan) newestBackward() (ev statemachine.Event, found bool, err error) {
 	prefix, mod := splitVersionKey(s.iter.Key())
 	s.prefix = append(s.prefix[:0], prefix...)
 	s.ready = false
@@ -305,7 +285,7 @@ func (s *scan) newestBackward() (ev statemachine.Event, live bool, err error) {
 		return ev, false, fmt.Errorf("key %s: %w", formattedKey(appendSuffix(s.prefix, visible)), err)
 	}
 	if s.ready || mod > s.rev { // Any versions that remain are too new.
-		return ev, !ev.Deleted, nil
+		return ev, true, nil
 	}
 	passed := ev.Item.Version
 	s.seek = appendSuffix(append(s.seek[:0], s.prefix...), s.rev)
@@ -314,5 +294,5 @@ func (s *scan) newestBackward() (ev statemachine.Event, live bool, err error) {
 	}
 	ev, err = versionAt(s.iter, key)
 	s.manyVersions = steps+ev.Item.Version > passed+fewVersions
-	return ev, err == nil && !ev.Deleted, err
+	return ev, err == nil, err
 }

@@ -51,8 +51,7 @@ func (c *churn) change(puts, deletes []string) {
 // read reads up to limit keys, some revisions behind, and then runs the searches that this has caused.
 func (c *churn) read(opts statemachine.RangeOptions, limit int, behind statemachine.Revision) {
 	rev := c.e.Revision() - min(behind, c.e.Revision()-1)
-	s, err := c.e.scan(c.e.scope, opts, rev)
-	require.NoError(c.t, err)
+	s := c.e.scan(c.e.scope, opts, rev)
 	var got, want []string
 	for len(got) < limit {
 		item, ok, err := s.next()

@@ -9,7 +9,7 @@ import (
 )
 
 // The sweeper's deletes free space only once they are flushed and compacted. Further writes cause
-// both, but in an idle store they would stay in the write buffer. So when the sweeper has removed a
+// both, but in an idle store they would stay in the memtable. So when the sweeper has removed a
 // large part of an engine and then pauses, it flushes the store and compacts that engine's tables.
 
 const (
@@ -50,7 +50,7 @@ func (s *space) noteSweep(added, deleted uint64) {
 }
 
 // Size estimates the uncompressed size of the engine's records, including compacted history that is
-// still on disk. The second result, settled, is false until the engine's files have first been
+// not removed yet. The second result, settled, is false until the engine's files have first been
 // measured in the background. It is also false while the cleanup of compacted history is
 // unfinished. Size is safe for concurrent use.
 func (e *Engine) Size() (bytes uint64, settled bool) {
@@ -60,11 +60,14 @@ func (e *Engine) Size() (bytes uint64, settled bool) {
 }
 
 // size is the first result of Size. REQUIRES: mu.
-func (e *Engine) size() uint64 { return e.space.tables.bytes + uint64(e.unmeasured.Load()) }
+func (e *Engine) size() uint64 {
+	folded, last := e.held.extent()
+	return e.space.tables.bytes + uint64(e.unmeasured.Load()) + last.bytes - folded.bytes
+}
 
 // needsSettling reports whether enough was deleted to be worth a flush. REQUIRES: mu.
 func (e *Engine) needsSettling() bool {
-	return e.space.deleted > e.space.tables.records/flushShare && e.size() >= uint64(e.store.buffer.limit)
+	return e.space.deleted > e.space.tables.records/flushShare && e.size() >= uint64(e.store.memTableBytes)
 }
 
 // measureIfOutdated measures the tables if that was never done, or if much was written since.
@@ -86,7 +89,7 @@ func (e *Engine) measure() (usage tableUsage, err error) {
 	}
 	s := e.store
 	defer s.leave()
-	flushed := max(e.unmeasured.Load()-(s.health.committed.Load()-s.health.flushed.Load()), 0)
+	flushed := max(e.unmeasured.Load()-(s.health.written.Load()-s.health.flushed.Load()), 0)
 	levels, err := s.db.SSTables(pebble.WithProperties(), pebble.WithApproximateSpanBytes(),
 		pebble.WithKeyRangeFilter(e.ns.table(tableStart), e.ns.table(tableEnd)))
 	if err != nil {
@@ -157,7 +160,7 @@ func (e *Engine) compactTables() error {
 	var size uint64
 	for _, t := range tables {
 		next := t.Smallest.UserKey
-		if size >= compactMemTables*uint64(s.buffer.limit) && compare(first, next) < 0 && compare(next, last) < 0 {
+		if size >= compactMemTables*uint64(s.memTableBytes) && compare(first, next) < 0 && compare(next, last) < 0 {
 			if err := s.compact(first, next); err != nil {
 				return err
 			}
@@ -189,11 +192,4 @@ func (s *Store) compact(first, last []byte) error {
 		return err
 	}
 	return s.health.check(err)
-}
-
-// unsettled reports whether the sweeper needs its timer for the engine.
-func (e *Engine) unsettled() bool {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	return e.needsSettling()
 }

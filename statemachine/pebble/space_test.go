@@ -106,7 +106,7 @@ func TestAnIdleStoreReturnsTheSpaceOfDeletedKeys(t *testing.T) {
 	})
 }
 
-func TestAFewDeletesCauseNoFlush(t *testing.T) {
+func TestAFewDeletesCauseNoCompaction(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := newIdleStore(t)
@@ -114,9 +114,11 @@ func TestAFewDeletesCauseNoFlush(t *testing.T) {
 		require.NoError(t, err)
 		s.deleteKeys(idleKeys / 50)
 		time.Sleep(time.Hour)
-		require.EqualValues(t, 1, s.Durable())
 		_, settled := s.Size()
 		require.True(t, settled)
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		require.NotZero(t, s.space.lost, "compactTables has run")
 	})
 }
 

@@ -1,20 +1,14 @@
 package pebble
 
 import (
+	"cmp"
 	"encoding/binary"
-	"errors"
 	"fmt"
-	"slices"
-	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
-
-// A step of sweeping is one small batch. It ends with the block that takes it to sweepChanges records or
-// sweepBytes.
-const sweepChanges, sweepBytes = 1024, 64 << 10
 
 // sweepPoint is how far history has been removed: up to a revision, and the first changes of the next one.
 // Only the revision is stored, because the blocks of those changes are removed with them.
@@ -23,160 +17,40 @@ type sweepPoint struct {
 	changes  uint32
 }
 
-// sweepLoop removes history that compaction has hidden and that no reader needs. It only removes
-// versions that were replaced or deleted at or below the floor, and a floor is never above what is
-// compacted or pinned.
-func (s *Store) sweepLoop() {
-	var settle <-chan time.Time // nil while no engine needs settling
-	for {
-		pause := settleInterval
-		select {
-		case <-s.sweep:
-			s.sweepEngines()
-		case <-settle:
-			settle = nil
-			for _, e := range s.open() {
-				if errors.Is(e.settleIfPaused(), ErrNoSpace) { // Other errors are as in sweepEngines.
-					pause = settleRetry
-				}
-			}
-		case <-s.health.closing:
-			return
-		}
-		if s.health.isClosing() || s.health.err() != nil {
-			return
-		}
-		if settle == nil && slices.ContainsFunc(s.open(), (*Engine).unsettled) {
-			settle = time.After(pause)
-		}
+// sweepStored deletes the history that Pebble has up to a revision, until the batch has about limit bytes. It only
+// deletes versions that were replaced or deleted by then, and no reader needs those.
+func (f *fold) sweepStored(last statemachine.Revision, limit int) error {
+	if f.swept.revision >= last {
+		return nil
 	}
-}
-
-// sweepEngines sweeps until there is nothing left to remove, or the store closes or has failed.
-func (s *Store) sweepEngines() {
-	s.health.sweepDue.Store(s.health.committed.Load())
-	for again := true; again && !s.health.isClosing() && s.health.err() == nil; {
-		again = false
-		for _, e := range s.open() {
-			more, err := false, e.measureIfOutdated()
-			if err == nil {
-				s.health.awaitSweep()
-				more, err = e.sweepStep()
-			}
-			// After any other error the store has stopped, or this engine was closed.
-			if errors.Is(err, ErrNoSpace) {
-				s.health.wait()
-				more = true
-			}
-			again = again || more
-		}
-	}
-}
-
-// awaitSweep blocks the sweeper while the disk is busy. It is much faster than a flush, so it would take all the
-// room in which commits wait for the disk, and stop them. It still gets its share; see chargeSweep.
-func (h *health) awaitSweep() {
-	if !h.isDiskBusy() {
-		h.sweepDue.Store(h.committed.Load())
-		return
-	}
-	blocked := func() bool { return h.committed.Load() < h.sweepDue.Load() && h.isDiskBusy() }
-	_ = h.waitWhile(blocked, noFailureLimit) // The next step reports a failure.
-}
-
-// chargeSweep accounts for a step of size bytes, which count as committed too. While the disk is busy, the next
-// step waits until others have committed half as much. A delete is no larger than the record that it removes,
-// so the sweeper may remove history at least twice as fast as any writer adds it.
-func (h *health) chargeSweep(size int64) { h.sweepDue.Add(size + size/2) }
-
-// isDiskBusy reports whether a flush is due, or a compaction that commits may soon have to wait for. Either ends
-// without further commits, so the sweeper can wait for it in an idle store.
-func (h *health) isDiskBusy() bool {
-	// Pebble may keep its current memtable, and half as much in older ones, without flushing them.
-	memTable := h.stopBytes / stopMemTables
-	if h.flushed.Load() < h.filled.Load() || h.drained.Load()-h.flushed.Load() >= memTable+memTable/2 {
-		return true
-	}
-	stop := h.stopSublevels.Load()
-	return h.sublevels.Load() >= stop-stop/3 && h.compacting.Load() > 0
-}
-
-// sweepStep sweeps some blocks. more reports whether others remain.
-func (e *Engine) sweepStep() (more bool, err error) {
-	e.sweeping.Lock()
-	defer e.sweeping.Unlock()
-	swept, floor := e.floor()
-	if swept.revision >= floor {
-		return false, nil
-	}
-	batch, reached, err := e.sweepBatch(swept, floor)
-	if err != nil {
-		return false, err
-	}
-	defer func() { _ = batch.Close() }()
-	if _, err := e.commit(batch, 0, noFailureLimit); err != nil {
-		return false, err
-	}
-	e.store.health.chargeSweep(int64(len(batch.Reader())))
-	e.mu.Lock()
-	e.swept = reached
-	e.space.noteSweep(e.added.Swap(0), uint64(batch.Count()-1)) // all but the record of reached
-	e.mu.Unlock()
-	return reached.revision < floor, nil
-}
-
-// sweepBatch builds the batch that removes all or part of the history in (swept, floor], and
-// returns the point that it reaches.
-func (e *Engine) sweepBatch(swept sweepPoint, floor statemachine.Revision) (*pebble.Batch, sweepPoint, error) {
-	s := e.store
-	if err := e.enter(); err != nil {
-		return nil, sweepPoint{}, err
-	}
-	defer s.leave()
-	if err := e.drainUpTo(floor); err != nil {
-		return nil, sweepPoint{}, err
-	}
-	iter, err := s.db.NewIter(&pebble.IterOptions{
-		LowerBound: e.ns.blockKey(swept.revision+1, swept.changes), UpperBound: e.ns.table(tableBlocks + 1),
+	e := f.engine
+	iter, err := e.store.db.NewIter(&pebble.IterOptions{
+		LowerBound: e.ns.blockKey(f.swept.revision+1, f.swept.changes), UpperBound: e.ns.table(tableBlocks + 1),
 	})
 	if err != nil {
-		return nil, sweepPoint{}, s.health.check(err)
+		return err
 	}
-	w := sweepWriter{ns: e.ns, batch: s.db.NewBatch(), swept: swept.revision, floor: floor}
-	reached := sweepPoint{revision: floor}
-	for ok := iter.First(); ok && err == nil; ok = iter.Next() {
-		var last change
-		if last, err = w.block(iter); err != nil || last.rev > floor {
+	reached := sweepPoint{revision: last}
+	for ok := iter.First(); ok; ok = iter.Next() {
+		steps := f.deletes / foldStep
+		var c change
+		if c, err = f.sweepBlock(iter, last); err != nil || c.rev > last {
 			break
 		}
-		if w.batch.Count() >= sweepChanges || w.batch.Len() >= sweepBytes {
-			reached = sweepPoint{last.rev - 1, last.sub + 1} // The revision may continue in the next block.
+		if f.batch.Len() >= limit {
+			reached = sweepPoint{c.rev - 1, c.sub + 1} // The revision may continue in the next block.
 			break
 		}
+		if f.deletes/foldStep != steps {
+			f.pacer.endStep()
+		}
 	}
-	if closeErr := iter.Close(); err == nil {
-		err = closeErr
-	}
-	if err == nil {
-		err = w.batch.Set(e.ns.table(tableSwept), appendSwept(nil, reached.revision), nil)
-	}
-	if err = s.health.check(err); err != nil {
-		_ = w.batch.Close()
-		return nil, sweepPoint{}, err
-	}
-	return w.batch, reached, nil
+	f.swept = reached
+	return cmp.Or(err, iter.Close())
 }
 
-// sweepWriter removes the versions that the changes in blocks have made unreadable.
-type sweepWriter struct {
-	ns           namespace
-	batch        *pebble.Batch
-	swept, floor statemachine.Revision
-	scratch      []byte
-}
-
-// block sweeps the block at an iterator's position, and returns the last change that it has read.
-func (w *sweepWriter) block(iter *pebble.Iterator) (last change, err error) {
+// sweepBlock sweeps the block at an iterator's position up to a revision, and returns the last change that it has read.
+func (f *fold) sweepBlock(iter *pebble.Iterator, floor statemachine.Revision) (last change, err error) {
 	record, err := iter.ValueAndErr()
 	if err != nil {
 		return change{}, err
@@ -188,32 +62,31 @@ func (w *sweepWriter) block(iter *pebble.Iterator) (last change, err error) {
 			break
 		}
 		last = c
-		if c.rev > w.floor {
+		if c.rev > floor {
 			return last, nil
 		}
-		if c.rev > w.swept {
-			err = w.change(c)
+		if c.rev > f.swept.revision {
+			err = f.sweepChange(c)
 		}
 	}
 	if err != nil {
 		return change{}, fmt.Errorf("key %s: %w", formattedKey(iter.Key()), err)
 	}
-	return last, w.batch.Delete(iter.Key(), nil)
+	f.deletes++
+	return last, f.batch.Delete(iter.Key(), nil)
 }
 
-// change removes the version that a change replaced, and the tombstone that a delete left.
-func (w *sweepWriter) change(c change) error {
+// sweepChange removes the version that a change replaced, and the tombstone that a delete left.
+func (f *fold) sweepChange(c change) error {
 	if c.replaced != 0 {
-		w.scratch = w.ns.appendVersionKey(w.scratch[:0], c.key, c.replaced)
-		if err := w.batch.Delete(w.scratch, nil); err != nil {
+		if err := f.deleteVersion(c.key, c.replaced); err != nil {
 			return err
 		}
 	}
 	if !c.deleted {
 		return nil
 	}
-	w.scratch = w.ns.appendVersionKey(w.scratch[:0], c.key, c.rev)
-	return w.batch.Delete(w.scratch, nil)
+	return f.deleteVersion(c.key, c.rev)
 }
 
 func appendSwept(dst []byte, rev statemachine.Revision) []byte {

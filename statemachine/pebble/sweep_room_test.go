@@ -10,15 +10,17 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 	"github.com/stretchr/testify/require"
+
+	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 
-// heldSweep is an engine whose sweeper has begun to remove several write buffers of history, while no flush can end.
+// heldSweep is an engine whose sweeper has begun to remove several memtables of history, while no flush can end.
 type heldSweep struct {
 	*Engine
 	release func()
 }
 
-const heldKeys = 20_000
+const sweptKeys = 20_000
 
 // holdSweep needs a synctest bubble. All keys change in the same revisions.
 func holdSweep(t *testing.T) heldSweep {
@@ -43,7 +45,7 @@ func holdSweep(t *testing.T) heldSweep {
 	})
 	s.Engine, err = store.Engine(1, 1)
 	require.NoError(t, err)
-	fill(t, s.Engine, heldKeys, 3)
+	fill(t, s.Engine, sweptKeys, 3)
 	require.NoError(t, s.Flush())
 	synctest.Wait()
 	held.Store(true)
@@ -52,23 +54,16 @@ func holdSweep(t *testing.T) heldSweep {
 	return s
 }
 
-// put commits n new keys, one at a time. Each takes two records.
+// put commits n new keys, one at a time.
 func (s heldSweep) put(t *testing.T, n int) {
 	for range n {
-		require.False(t, s.store.health.isBehind(), "the commit would wait for the flush")
+		require.False(t, s.store.health.stopsCommits(), "the commit would wait for the flush")
 		b := s.Begin()
 		_, err := b.Put(fmt.Append(nil, "new-", b.Advance()), nil, 0)
 		require.NoError(t, err)
 		require.NoError(t, b.Commit(s.Applied()+1))
 		synctest.Wait()
 	}
-}
-
-// deleted returns the number of records that the sweeper has deleted.
-func (s heldSweep) deleted() uint64 {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.space.deleted
 }
 
 func TestSweepingLeavesRoomForCommitsAndEndsWithoutThem(t *testing.T) {
@@ -79,43 +74,45 @@ func TestSweepingLeavesRoomForCommitsAndEndsWithoutThem(t *testing.T) {
 		s.put(t, puts)
 		s.release()
 		synctest.Wait()
-		require.Equal(t, heldKeys*9/10+puts, rows(t, s.Engine, tableVersions))
+		require.Equal(t, sweptKeys*9/10+puts, rows(t, s.Engine, tableVersions))
 	})
 }
 
-func TestSweepingOutpacesCommitsWhileTheDiskIsBusy(t *testing.T) {
+// The store has no sweeper, so only the folds that the commits cause remove history.
+func TestFoldsSweepFasterThanCommitsAddHistory(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		s := holdSweep(t)
-		const puts = 800
-		before := s.deleted()
-		s.put(t, puts)
-		require.True(t, s.store.health.isDiskBusy())
-		require.Greater(t, s.deleted()-before, uint64(2*puts))
-	})
+	e := tinyCacheEngine(t, 1<<20)
+	const keys = 2000
+	fill(t, e, keys, 8)
+	backlog := rows(t, e, tableVersions)
+	for range 8 {
+		fill(t, e, keys, 1)
+		compactTo(t, e, e.Revision()-2)
+	}
+	swept, _ := e.floor()
+	require.Greater(t, swept.revision, statemachine.Revision(1))
+	require.Less(t, rows(t, e, tableVersions), backlog)
 }
 
 func TestASweepResumesWithinARevisionAfterARestart(t *testing.T) {
 	t.Parallel()
 	disk := vfs.NewMem()
 	open := func() *Engine {
-		s, err := openStore("store", Options{FS: disk})
+		s, err := openStore("store", Options{FS: disk, MemTableBytes: 64 << 10})
 		require.NoError(t, err)
 		e, err := s.Engine(1, 1)
 		require.NoError(t, err)
 		return e
 	}
 	e := open()
-	const keys = 8 * sweepChanges
+	const keys = 8192
 	fill(t, e, keys, 2)
-	compactTo(t, e, 2)
 	before := rows(t, e, tableVersions)
-	for range 2 {
-		more, err := e.sweepStep()
-		require.NoError(t, err)
-		require.True(t, more)
-	}
-	require.InDelta(t, 3*sweepChanges, before-rows(t, e, tableVersions), sweepChanges)
+	compactTo(t, e, 2)
+	more, err := e.sweepStep()
+	require.NoError(t, err)
+	require.True(t, more)
+	require.InDelta(t, keys/2, before-rows(t, e, tableVersions), keys/4)
 	require.NoError(t, e.store.Close())
 
 	e = open()

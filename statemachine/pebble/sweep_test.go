@@ -13,7 +13,7 @@ import (
 
 // rows counts the records of a table of an engine.
 func rows(t testing.TB, e *Engine, table byte) (n int) {
-	require.NoError(t, e.store.drain())
+	foldAll(t, e)
 	iter, err := e.store.db.NewIter(&pebble.IterOptions{LowerBound: e.ns.table(table), UpperBound: e.ns.table(table + 1)})
 	require.NoError(t, err)
 	for ok := iter.First(); ok; ok = iter.Next() {
@@ -105,25 +105,18 @@ func TestSweeperGivesBackSpace(t *testing.T) {
 	require.Equal(t, keys*9/10, rows(t, e, tableVersions))
 }
 
-// TestAPutIsTwoWrites: a version and a block, and of the block one for a whole batch.
-func TestAPutIsTwoWrites(t *testing.T) {
+// TestOnlyWhatOutlivesTheHistoryReachesPebble: a version of each live key, and of newer history also its blocks.
+func TestOnlyWhatOutlivesTheHistoryReachesPebble(t *testing.T) {
 	t.Parallel()
-	s, err := Open("store", Options{FS: vfs.NewMem()})
+	e := (&orders{store: openOrders(t)}).engine(t)
+	const keys = 1000
+	fill(t, e, keys, 5)
+	compactTo(t, e, e.Revision())
+	fill(t, e, 1, 1) // a put and a delete
+	require.NoError(t, e.Flush())
+	usage, err := e.measure()
 	require.NoError(t, err)
-	defer func() { require.NoError(t, s.Close()) }()
-	e, err := s.Engine(1, 1)
-	require.NoError(t, err)
-	for _, puts := range []int{1, 10} {
-		b := e.Begin().(*batch)
-		for i := range puts {
-			b.Advance()
-			_, err := b.Put(fmt.Appendf(nil, "%d", i), nil, 0)
-			require.NoError(t, err)
-		}
-		require.NoError(t, b.seal())
-		require.EqualValues(t, puts+1, b.writes.Count())
-		require.NoError(t, b.publish())
-		b.release()
-		e.batch = nil
-	}
+	const history, state = 2 + 1, 2
+	require.EqualValues(t, keys*9/10+history+state, usage.records)
+	require.Zero(t, usage.deletes)
 }

@@ -5,7 +5,7 @@ package pebble
 // commits. Waits itself does not block.
 func (s *Store) Waits() error {
 	h := s.health
-	if h.retryingReads.Load() > 0 || (h.failing.Load() && h.isBehind()) {
+	if h.retryingReads.Load() > 0 || (h.failing.Load() && h.stopsCommits()) {
 		return h.lastShortage()
 	}
 	return nil

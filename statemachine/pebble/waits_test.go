@@ -22,7 +22,7 @@ func TestAStoreSaysThatItWaitsForSpace(t *testing.T) {
 	require.NoError(t, s.Waits(), "commits go on while there is memory")
 	done := make(chan error, 1)
 	go func() {
-		for range 100 {
+		for range 400 {
 			if err := put(t, e, "b", make([]byte, 8<<10)); err != nil {
 				done <- err
 				return

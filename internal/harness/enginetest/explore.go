@@ -449,9 +449,17 @@ func (x *explorer) end() error {
 	if left < durable {
 		return fmt.Errorf("applied is %d, but %d was durable", left, durable)
 	}
+	compacted := x.model.Compacted()
 	fallen, ok := x.model.fallBackTo(left)
 	if !ok {
 		return fmt.Errorf("applied is %d, which is that of none of the batches %d", left, x.model.known())
+	}
+	// An engine may have removed the history that a lost batch has compacted.
+	if ahead := x.engine.Compacted(); ahead > fallen.Compacted() && ahead <= compacted {
+		b := fallen.Begin()
+		if err := errors.Join(b.Compact(ahead), b.Commit(left)); err != nil {
+			return fmt.Errorf("compacted is %d at applied index %d: %w", ahead, left, err)
+		}
 	}
 	x.model = fallen
 	return nil

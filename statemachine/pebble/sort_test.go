@@ -36,7 +36,7 @@ func requireSorted(t *testing.T, n int, alphabet []byte) {
 			key = append(key, alphabet[r.IntN(len(alphabet))])
 		}
 		if r.IntN(4) == 0 {
-			key = ns.appendAttributeKey(nil, key)
+			key = ns.appendUnversionedKey(nil, heldAttributes, key)
 		} else {
 			key = ns.appendVersionKey(nil, key, statemachine.Revision(r.IntN(3)))
 		}
@@ -54,17 +54,4 @@ func requireSorted(t *testing.T, n int, alphabet []byte) {
 		got = append(got, record{key, value})
 	}
 	require.Equal(t, want, got)
-}
-
-// TestALargeCommitLeavesNoMemory: the write buffer releases what an oversized commit needed.
-func TestALargeCommitLeavesNoMemory(t *testing.T) {
-	t.Parallel()
-	e := tinyCacheEngine(t, 1<<20)
-	changeKeys(t, e, 0, 10_000, true)
-	require.NoError(t, e.drain())
-	b := &e.store.buffer
-	b.draining.Lock()
-	defer b.draining.Unlock()
-	require.Zero(t, cap(b.spare))
-	require.Zero(t, cap(b.sorter.order))
 }

@@ -1,0 +1,70 @@
+package pebble
+
+import "sync/atomic"
+
+// maxHeldUnit is the largest unit of heldLimits. It bounds what is replayed after a crash.
+const maxHeldUnit = 8 << 20
+
+// spillFiles is about how many spill files a store has at most.
+const spillFiles = 10
+
+// heldLimits bound what the engines of a store hold together. Commits wait once one is reached.
+type heldLimits struct {
+	// versions limits the versions, and separately the log entries, because the replay of each takes time.
+	versions int64
+	// keyBytes limits heldKeys. It bounds the replay too, which may have to search Pebble for each key.
+	keyBytes int64
+	// pageBytes and fileBytes limit the logs in memory and in spill files.
+	pageBytes, fileBytes int64
+	// batchBytes is about the largest batch that a fold writes.
+	batchBytes int64
+}
+
+// newHeldLimits returns limits in proportion to a unit of memory; see Options.heldUnit.
+func newHeldLimits(unit int64) heldLimits {
+	return heldLimits{
+		versions: 4 * unit / slotBytes, keyBytes: 5 * unit / 2, pageBytes: 2 * unit, fileBytes: 40 * unit,
+		batchBytes: 3 * unit,
+	}
+}
+
+// The levels of a load, in eighths of the limits.
+const (
+	// loadFolds is where folds begin.
+	loadFolds = 6
+	// loadHurries is where background work stops making pauses for the commits.
+	loadHurries = 7
+	loadFull    = 8
+)
+
+// heldUsage is what one engine holds. engines is 1 if that includes a commit.
+type heldUsage struct{ versions, entries, keyBytes, engines int64 }
+
+// heldLoad is what the engines of a store hold together. It is safe for concurrent use.
+type heldLoad struct {
+	limits                               heldLimits
+	versions, entries, keyBytes, engines atomic.Int64
+	pageBytes, fileBytes                 atomic.Int64
+}
+
+func (l *heldLoad) change(from, to heldUsage) {
+	l.versions.Add(to.versions - from.versions)
+	l.entries.Add(to.entries - from.entries)
+	l.keyBytes.Add(to.keyBytes - from.keyBytes)
+	l.engines.Add(to.engines - from.engines)
+}
+
+// reaches reports whether any part of the load is at a level, and a fold can lower it. Without a commit to fold, the
+// load is that of open batches, which would wait for ever.
+func (l *heldLoad) reaches(level int64) bool {
+	reaches := func(used *atomic.Int64, limit int64) bool { return used.Load()*loadFull >= limit*level }
+	switch {
+	case l.engines.Load() == 0:
+		return false
+	case reaches(&l.versions, l.limits.versions), reaches(&l.entries, l.limits.versions):
+		return true
+	case reaches(&l.keyBytes, l.limits.keyBytes):
+		return true
+	}
+	return reaches(&l.pageBytes, l.limits.pageBytes) || reaches(&l.fileBytes, l.limits.fileBytes)
+}
