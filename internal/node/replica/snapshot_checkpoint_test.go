@@ -2,11 +2,14 @@ package replica
 
 import (
 	"errors"
+	"path"
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/disk"
+	"github.com/ledgerkv/ledgerkv/internal/base/fs"
 	"github.com/ledgerkv/ledgerkv/internal/node/config"
 	"github.com/ledgerkv/ledgerkv/raft"
 	"github.com/ledgerkv/ledgerkv/statemachine"
@@ -21,11 +24,18 @@ type laggard struct {
 	flushes, checkpoints int
 	// understates makes Durable return 0, which is a lower bound too.
 	understates bool
-	// failure is what Checkpoint returns.
+	// bytes and failure are what Checkpoint returns.
+	bytes   uint64
 	failure error
 }
 
 func (l *laggard) Open(statemachine.Place) (statemachine.Machine, error) { return l, nil }
+
+func (l *laggard) Restore(chunks statemachine.ChunkSource) error {
+	err := l.counter.Restore(chunks)
+	l.durable = l.applied
+	return err
+}
 
 func (l *laggard) Durable() statemachine.Index {
 	if l.understates {
@@ -53,7 +63,7 @@ func (l *laggard) Checkpoint(statemachine.Machine, string) (statemachine.Index, 
 		l.durable = min(l.durable+1, l.applied)
 	}
 	l.asked = l.applied
-	return l.durable, 1, nil
+	return l.durable, l.bytes, nil
 }
 
 func (l *laggard) OpenCheckpoint(string) (statemachine.Image, error) {
@@ -188,4 +198,44 @@ func TestACheckpointIsMadeAgainIfItEndsTooEarly(t *testing.T) {
 			require.Equal(t, 2, machine.checkpoints)
 		})
 	}
+}
+
+// Undo replays the log from the older checkpoint. Its lag must not push it out of what KeepBytes covers.
+func TestKeepBytesKeepsThePreviousCheckpointDespiteItsLag(t *testing.T) {
+	g := handStore()
+	g.ImageEveryBytes = 32 << 10
+	g.KeepBytes = 256 << 10
+	h, machine := newLaggingFollower(t, g)
+	machine.bytes = 200 << 10
+	for round := range 8 {
+		for made := machine.checkpoints; machine.checkpoints == made; {
+			h.applyKinds(raft.KindData)
+			if round%2 == 1 {
+				machine.asked = machine.applied + 1 // The next checkpoint doesn't lag.
+			}
+		}
+		require.Len(t, h.r.snapshots.store.List(), 2, "round %d", round)
+	}
+}
+
+func TestAMachineThatIsRebuiltFromAnOlderSnapshotIsDurableUpToTheNewest(t *testing.T) {
+	machine, g := &laggard{}, everyTenEntries()
+	g.Factory = machine
+	h := newHandNode(t, 3, g)
+	for range 25 {
+		h.applyKinds(raft.KindData)
+	}
+	store := h.r.snapshots.store
+	newest, _ := store.Newest()
+	names, err := h.disk.List(store.Dir())
+	require.NoError(t, err)
+	require.NoError(t, fs.WriteFileAtomic(h.disk, store.Dir(), path.Join(store.Dir(), slices.Max(names)), nil))
+	_, err = store.Open(newest)
+	require.Error(t, err)
+
+	h.r.abandonState(errors.New("the engine is damaged"))
+	h.settle()
+	require.NoError(t, h.r.Group().Serving())
+	require.EqualValues(t, 25, machine.applied)
+	require.GreaterOrEqual(t, machine.durable, newest.Base.ID.Index)
 }

@@ -130,5 +130,7 @@ func (e snapshotEnd) interval(opts *config.GroupOptions) uint64 {
 	if !e.checkpoint {
 		return max(opts.ImageEveryBytes, e.bytes)
 	}
-	return max(opts.ImageEveryBytes, min(e.bytes, opts.KeepBytes))
+	// The next checkpoint may not lag at all, and this one stays only if it ends within KeepBytes of that.
+	span, lag := min(e.bytes, opts.KeepBytes), e.begunEnd-e.end
+	return max(opts.ImageEveryBytes, span-min(span, lag))
 }
