@@ -250,12 +250,16 @@ func (m *Model) Image() (statemachine.Image, error) {
 	if err != nil {
 		return nil, err
 	}
-	at := c.newest()
+	return c.imageAt(c.newest()), nil
+}
+
+// imageAt returns the snapshot of the state after a batch.
+func (c *content) imageAt(at boundary) statemachine.Image {
 	all := versionList{attributes: at.attributes.all()}
 	for _, key := range c.keys {
 		all.versions = append(all.versions, c.versions[key]...)
 	}
-	return image.New(image.Header{Applied: at.applied, Revision: at.revision, Compacted: at.compacted}, &all), nil
+	return image.New(image.Header{Applied: at.applied, Revision: at.revision, Compacted: at.compacted}, &all)
 }
 
 // versionList is a cursor over versions and attributes in memory.

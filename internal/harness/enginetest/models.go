@@ -13,6 +13,9 @@ import (
 // after the engine is closed. Models is safe for concurrent use. The zero value is empty and ready
 // for use.
 type Models struct {
+	// HoldCommits makes Open and Crash lose every batch that is not durable. Set it before the first use.
+	HoldCommits bool
+
 	mu sync.Mutex
 	// models is guarded by mu. It is sorted by group and epoch, so that a crash visits the models in
 	// the same order each time.
@@ -38,10 +41,13 @@ func (s *Models) Open(p statemachine.Place) *Model {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	i, ok := s.find(p.Group, p.Epoch)
-	if ok {
-		s.models[i].model = s.models[i].model.Reopen()
-	} else {
+	switch {
+	case !ok:
 		s.models = slices.Insert(s.models, i, placedModel{group: p.Group, epoch: p.Epoch, model: NewModel()})
+	case s.HoldCommits:
+		s.models[i].model = s.models[i].model.loseHeld()
+	default:
+		s.models[i].model = s.models[i].model.Reopen()
 	}
 	return s.models[i].model
 }
@@ -86,6 +92,10 @@ func (s *Models) Crash(rng *rand.Rand) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for i := range s.models {
-		s.models[i].model = s.models[i].model.Crash(rng)
+		if s.HoldCommits {
+			s.models[i].model = s.models[i].model.loseHeld()
+		} else {
+			s.models[i].model = s.models[i].model.Crash(rng)
+		}
 	}
 }

@@ -257,6 +257,8 @@ func (s *applier) compact(revision statemachine.Revision) (data any, err error) 
 			Err: model.ErrFutureRevision,
 		}, nil
 	}
+	// An engine may have stored a part of a later compaction with this state. That entry is committed, and its revision
+	// is higher, so it sets oldestAttribute as on the other replicas. No result may depend on s.compacted.
 	if revision <= s.compacted {
 		return nil, nil
 	}
