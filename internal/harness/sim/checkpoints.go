@@ -27,13 +27,19 @@ func (f recordedFactory) PrefersCheckpoint(statemachine.Machine) bool {
 	return f.all.world.Plan.Checkpoints
 }
 
-// Checkpoint stores the state that the machine has now, which may be later than when the node decided.
+// Checkpoint stores the state that the machine has now, which may be later than when the node decided. If
+// the engine holds commits back, it stores an older one.
 func (f recordedFactory) Checkpoint(m statemachine.Machine, dir string) (statemachine.Index, uint64, error) {
 	l := f.all.world.hosts[f.server]
 	if l.corruption.engine {
 		return 0, 0, errEngineDamaged
 	}
-	source, err := m.Image()
+	machine := m.(*recordedMachine)
+	imageOf := machine.Machine.Image
+	if l.world.Plan.holdsCommits() {
+		imageOf = machine.laggingImage
+	}
+	source, err := imageOf()
 	if err != nil {
 		return 0, 0, err
 	}
@@ -104,6 +110,11 @@ func (l *host) snapshotPaths(suffix string) (paths []string) {
 	return paths
 }
 
+// snapshotPathFrom returns a lower bound for the paths of the snapshots that include an entry.
+func snapshotPathFrom(index raft.Index) string {
+	return fmt.Sprintf("%s/images/%016x", groupDir(kvAt), uint64(index))
+}
+
 // damageCheckpoints flips a bit in each of the host's checkpoints.
 func (l *host) damageCheckpoints(r *rand.Rand) {
 	for _, dir := range l.snapshotPaths(".ckpt") {
@@ -147,7 +158,7 @@ func (w *World) checkCheckpoints(hosts []*host) error {
 
 // snapshotKinds reports whether the store has a checkpoint, and a full snapshot from which its log continues.
 func (l *host) snapshotKinds() (checkpoint, full bool) {
-	base := fmt.Sprintf("%s/images/%016x", groupDir(kvAt), uint64(l.groups[kvAt].Ledger().BaseID().Index))
+	base := snapshotPathFrom(l.groups[kvAt].Ledger().BaseID().Index)
 	l.disk.Peek(func() {
 		checkpoint = len(l.snapshotPaths(".ckpt")) > 0
 		full = slices.ContainsFunc(l.snapshotPaths(".img"), func(path string) bool { return path >= base })

@@ -40,3 +40,17 @@ func TestGroupsWithCheckpointsShrinkToOneVoter(t *testing.T) {
 		require.NoError(t, Run(p, RunOptions{}).Violation, "seed %d", seed)
 	}
 }
+
+func TestCheckpointsLagAndHaveLaterCompactions(t *testing.T) {
+	t.Parallel()
+	const mostSeeds = 1000
+	for seed := uint64(1); seed <= mostSeeds; seed++ {
+		if p := Draw(seed); !p.Checkpoints || !p.holdsCommits() || p.History == 0 {
+			continue
+		}
+		if count := demand(t, seed).Reached.count; count[checkpointLagged] > 0 && count[compactionStoredEarly] > 0 {
+			return
+		}
+	}
+	t.Fatalf("no checkpoint lagged behind a compaction in %d seeds", mostSeeds)
+}

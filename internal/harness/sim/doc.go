@@ -32,7 +32,7 @@
 //  7. The logs and states of the nodes are compared, and package check checks what the clients
 //     saw, in every plan.
 //  8. In some plans with streams, all messages expire or are deleted, and the logs have to be
-//     trimmed.
+//     trimmed. With lagging checkpoints, further writes have to get all earlier entries trimmed.
 //
 // A plan from [DrawNetwork] replaces steps 2 to 6 with steps on distant and slow links, in which
 // every operation has a time limit (network_run.go, network_bounds.go). One from [DrawSlowDisks]
@@ -78,6 +78,8 @@
 //     stale ones (admission.go), or a quota is exceeded or miscounted (quotas.go);
 //   - the lease clock counts time in which nothing could commit (leases_clock.go);
 //   - a replica's streams differ from a model, or it loses a retained message (streams_checks.go);
+//   - a log is trimmed past its engine's durable state or its newest snapshot, or a lagging engine is flushed
+//     without need, or its checkpoints come too early or too late (held.go);
 //   - a topic index does not find exactly what is committed (topics.go);
 //   - production code panics.
 //

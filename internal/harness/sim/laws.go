@@ -84,6 +84,7 @@ func (k *laws) checkHost(l *host) {
 			l.noteBase(at, seen.commit)
 			if at == kvAt {
 				k.checkLogAfterSnapshots(l)
+				l.checkTrimDurable(base)
 				k.world.checkRetainedMessages(l, base)
 			}
 			seen.base = base

@@ -91,6 +91,8 @@ type Plan struct {
 	Damage bool `json:",omitempty"`
 	// Checkpoints: the store's snapshots may be checkpoints, once the entry format for that is active.
 	Checkpoints bool `json:",omitempty"`
+	// Held is how many entries a model engine holds back at most before it stores some (held.go), or 0.
+	Held int `json:",omitempty"`
 	// CleanupAge replaces the day after which a small group takes a snapshot, moves its streams and trims its log.
 	CleanupAge time.Duration `json:",omitempty"`
 	// Network replaces the faults and the clients' own operations; see DrawNetwork.
@@ -363,6 +365,7 @@ func Draw(seed uint64) Plan {
 	p.drawStreams(rand.New(rand.NewPCG(seed, 0x57ea3)))
 	p.drawKeeps(rand.New(rand.NewPCG(seed, 0x4ee95)))
 	p.Checkpoints = rand.New(rand.NewPCG(seed, 0xc4ec)).IntN(2) == 0
+	p.drawHeld(rand.New(rand.NewPCG(seed, 0x4e1d)))
 	p.drawCleanup(rand.New(rand.NewPCG(seed, 0xc1ea)))
 	if p.Rough {
 		p.Faults = slices.DeleteFunc(p.Faults, func(f Fault) bool {
@@ -550,6 +553,9 @@ func (p Plan) String() string {
 	engine := "B-trees"
 	if p.Model {
 		engine = "model engines"
+	}
+	if p.holdsCommits() {
+		engine += fmt.Sprintf(" that hold %d entries", p.Held)
 	}
 	spares := ""
 	if p.Spares > 0 {

@@ -15,7 +15,9 @@ const (
 	leaderStalled
 	snapshotMade
 	checkpointMade
+	checkpointLagged
 	checkpointRestored
+	compactionStoredEarly
 	snapshotSent
 	snapshotInstalled
 	baseReset
@@ -139,7 +141,9 @@ var situationNames = [situations]string{
 	"leader stalled on its disk",
 	"snapshot made",
 	"checkpoint made",
+	"checkpoint older than its call",
 	"state restored from a checkpoint",
+	"state stored with a later compaction",
 	"snapshot sent",
 	"snapshot installed",
 	"log reset to a base",

@@ -134,6 +134,9 @@ func (w *World) play() error {
 	if err := w.compareAll(); err != nil {
 		return err
 	}
+	if err := w.outgrowLag(); err != nil {
+		return err
+	}
 	if err := w.outgrowStreams(); err != nil {
 		return err
 	}

@@ -105,6 +105,7 @@ func (s *shrinker) simplify() (progress bool) {
 		func(p *Plan) { p.Nodes, p.Skew, p.WrongClock = 3, p.Skew[:3], min(p.WrongClock, 3) },
 		func(p *Plan) { p.Skew = make([]int, p.Nodes) },
 		func(p *Plan) { p.Model = false },
+		func(p *Plan) { p.Held = 0 },
 		func(p *Plan) { p.Large = false },
 		func(p *Plan) { p.Lease = 0 },
 		func(p *Plan) { p.History = 0 },
@@ -120,7 +121,7 @@ func (s *shrinker) simplify() (progress bool) {
 			p.Model == s.best.Model && p.Large == s.best.Large && p.Lease == s.best.Lease &&
 			p.History == s.best.History && p.KeepFor == s.best.KeepFor &&
 			p.TrimHour == s.best.TrimHour && p.Oversized == s.best.Oversized &&
-			p.Streams == s.best.Streams
+			p.Streams == s.best.Streams && p.Held == s.best.Held
 		if !same {
 			progress = s.try(p) || progress
 		}

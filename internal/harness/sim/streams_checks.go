@@ -280,7 +280,7 @@ func (w *World) drainStreams() error {
 func (w *World) awaitTrim(hosts []*host, entry raft.Index) error {
 	members, began := w.members(kvAt), w.Now()
 	write := []*ownRequest{{world: w, group: kvAt, size: drainWrite}}
-	return w.run(fmt.Sprintf("a trim past the message in entry %d", entry), convergeWithin, func() bool {
+	return w.run(fmt.Sprintf("a trim past entry %d", entry), convergeWithin, func() bool {
 		if w.served(write, hosts) {
 			write[0] = &ownRequest{world: w, group: kvAt, size: drainWrite, again: w.Now() + (w.Now()-began)/64}
 		}

@@ -102,6 +102,9 @@ func (w *World) onSnapshotEvent(l *host, at int, event nodemodel.SnapshotEvent, 
 	}
 	switch {
 	case event == nodemodel.SnapshotMade:
+		if at == kvAt {
+			l.checkSnapshotMade(index)
+		}
 		w.coverage.add(snapshotMade)
 	case event == nodemodel.SnapshotSent:
 		if at == kvAt {
@@ -260,7 +263,9 @@ type recordedMachines struct {
 
 func (m *recordedMachines) of(server int, group raft.GroupID) (statemachine.Factory, func(*rand.Rand)) {
 	make := MemoryMachines
-	if m.world.Plan.Model {
+	if m.world.Plan.holdsCommits() {
+		make = holdingMachines
+	} else if m.world.Plan.Model {
 		make = ModelMachines
 	}
 	factory, crashed := make(server, group)
@@ -318,6 +323,8 @@ type recordedMachine struct {
 	// uses is the quota usage after the last apply, under version usesOf of the access state.
 	uses   []access.Use
 	usesOf uint64
+
+	snapshots snapshotRecord
 }
 
 // Apply applies entries and compares the results with those of other replicas. Every second node
@@ -345,6 +352,8 @@ func (m *recordedMachine) Apply(
 		m.host.world.laws.leaseClock.applied(m.host.world, m.Machine, entries)
 		m.host.world.checkQuotas(m)
 		m.host.world.checkStreams(m)
+		m.checkSnapshotBegun()
+		m.foldOverflow()
 	}
 	return err
 }

@@ -107,6 +107,7 @@ func NewWorld(p Plan, record bool, logger *slog.Logger) *World {
 		holds: map[way]int{}, appendHolds: map[way]int{}, accessModels: []*accessModel{{}},
 		authors: map[uint64][]author{}}
 	w.trace.record = record
+	w.history.CompactsEarly = p.holdsCommits()
 	w.laws.world, w.laws.segments, w.laws.compactions = w, map[segmentFile]string{}, map[model.Revision]int{}
 	w.laws.installed = map[*host]installedSnapshot{}
 	for at := range w.laws.indexOf {
@@ -167,7 +168,7 @@ func worldGroups(p Plan) []config.GroupOptions {
 		full = fullShare
 	}
 	return []config.GroupOptions{
-		{ID: 1, Name: kvGroup, SegmentSize: worldSegment, ImageEveryEntries: 40, KeepBytes: p.storeKeepBytes(),
+		{ID: 1, Name: kvGroup, SegmentSize: worldSegment, ImageEveryEntries: snapshotEvery, KeepBytes: p.storeKeepBytes(),
 			TailBytes: p.Tail, AppendBytes: p.Append, InflightBytes: p.Inflight, Lease: p.Lease},
 		{ID: 2, Name: logGroup, SegmentSize: worldSegment, KeepBytes: p.logKeepBytes(), KeepFor: p.KeepFor,
 			TrimHours: hours, TrimAnyAgeFrom: full, TailBytes: p.Tail, AppendBytes: p.Append,

@@ -25,6 +25,7 @@ func DrawWithWrongClock(seed uint64) Plan {
 	})
 	p.drawThroughout(JumpClock, r)
 	p.CleanupAge = d.CleanupAge
+	p.Held = d.Held
 	return p
 }
 

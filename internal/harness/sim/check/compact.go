@@ -41,7 +41,7 @@ func (s *storeCheck) compaction(id OpID, first map[model.Revision]OpID, ends *[]
 	switch {
 	case refused(op, model.ErrCompacted):
 		st.at = uint64(r.Bound)
-		by, known := first[r.Bound]
+		by, known := s.causeOf(r.Bound, first)
 		if !known {
 			return s.h.violation(RuleCompacted, []OpID{id},
 				"expected a compaction that somebody asked for, found one to revision %d", r.Bound)
@@ -60,4 +60,19 @@ func (s *storeCheck) compaction(id OpID, first map[model.Revision]OpID, ends *[]
 	}
 	*ends = append(*ends, st)
 	return nil
+}
+
+// causeOf returns the first compaction that explains why the revisions below bound are refused.
+func (s *storeCheck) causeOf(bound model.Revision, first map[model.Revision]OpID) (cause OpID, known bool) {
+	cause, known = first[bound]
+	if !s.h.CompactsEarly {
+		return cause, known
+	}
+	for revision, id := range first {
+		if revision > bound && (!known || s.h.ops[id].Invoked.Before(s.h.ops[cause].Invoked)) {
+			cause = id
+			known = true
+		}
+	}
+	return cause, known
 }

@@ -75,6 +75,10 @@ type Op struct {
 // slices it is given, so the caller must not modify them afterwards. The zero value is an empty
 // history. It is not safe for concurrent use.
 type History struct {
+	// CompactsEarly means that a replica may have a part of a committed compaction before it has applied the entry.
+	// It then refuses revisions below a bound that nobody has asked for.
+	CompactsEarly bool
+
 	ops []Op
 	seq uint64
 	now int64

@@ -295,6 +295,30 @@ var storeRules = []ruleCase{
 		s.put("a", "2", 2)
 		return []check.OpID{s.do(1, at("a", 1), compacted(1, 2))}
 	}},
+	{"compacted in part", check.RuleCompacted, func(s *script) []check.OpID {
+		s.put("a", "1", 1)
+		s.put("a", "2", 2)
+		s.put("a", "3", 3)
+		s.begin(2, check.Compact{Revision: 3})
+		return []check.OpID{s.do(1, at("a", 1), compacted(1, 2))}
+	}},
+	{"compacted in part by an engine that lags", "", func(s *script) []check.OpID {
+		s.CompactsEarly = true
+		s.put("a", "1", 1)
+		s.put("a", "2", 2)
+		s.put("a", "3", 3)
+		s.begin(2, check.Compact{Revision: 3})
+		s.do(1, at("a", 1), compacted(1, 2))
+		return nil
+	}},
+	{"compacted too far by an engine that lags", check.RuleCompacted, func(s *script) []check.OpID {
+		s.CompactsEarly = true
+		s.put("a", "1", 1)
+		s.put("a", "2", 2)
+		s.put("a", "3", 3)
+		s.do(1, check.Compact{Revision: 2}, check.Done{})
+		return []check.OpID{s.do(1, at("a", 1), compacted(1, 3))}
+	}},
 	{"readable after its compaction", check.RuleCompacted, func(s *script) []check.OpID {
 		s.put("a", "1", 1)
 		s.put("a", "2", 2)
