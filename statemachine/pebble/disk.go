@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync/atomic"
 
+	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
@@ -74,6 +75,20 @@ func (d *disk) vital(name string) bool {
 // marker reports whether a file is a Pebble marker, whose name identifies the current file of some
 // kind.
 func (d *disk) marker(name string) bool { return strings.HasPrefix(d.PathBase(name), "marker.") }
+
+// markNewFormat creates the marker of Pebble's format in an empty directory. Without a marker, Pebble begins at its
+// oldest format and upgrades step by step, with two syncs for each. So a failure does no harm.
+//
+// The marker needs no sync of its own, because the directory is synced before the manifest's marker is created.
+func markNewFormat(files vfs.FS, dir string, format pebble.FormatMajorVersion) {
+	if names, err := files.List(dir); err != nil || len(names) > 0 {
+		return // An existing database must go through Pebble's upgrades.
+	}
+	name := files.PathJoin(dir, "marker.format-version.000001."+format.String())
+	if marker, err := files.Create(name, vfs.WriteCategoryUnspecified); err == nil {
+		_ = marker.Close()
+	}
+}
 
 // syncDir makes the names in a directory durable, or stops the store.
 func (d *disk) syncDir(name string) error {
