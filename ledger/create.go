@@ -41,9 +41,6 @@ func Create(o Options, boot raft.Configuration) error {
 	}
 	o = o.withDefaults()
 	names := layout{o.Dir}
-	if err := o.FS.MkdirAll(o.Dir); err != nil {
-		return fmt.Errorf("ledger: create: %w", err)
-	}
 	if err := checkUnused(o.FS, names); err != nil {
 		return err
 	}
@@ -77,7 +74,7 @@ func Exists(o Options) (bool, error) {
 	return err == nil, err
 }
 
-// makeLedger durably creates a ledger directory with its first segment, and the base file.
+// makeLedger durably creates a ledger directory with its parents and its first segment, and the base file.
 func makeLedger(o Options, ledgerEpoch, baseEpoch uint32, base raft.Base) error {
 	names := layout{o.Dir}
 	if err := o.FS.MkdirAll(names.ledger(ledgerEpoch)); err != nil {
@@ -102,6 +99,9 @@ func makeLedger(o Options, ledgerEpoch, baseEpoch uint32, base raft.Base) error 
 // the group file is durable.
 func checkUnused(fsys fs.FS, names layout) error {
 	entries, err := fsys.List(names.dir)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
 	if err != nil {
 		return fmt.Errorf("ledger: create: %w", err)
 	}

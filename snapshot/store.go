@@ -65,12 +65,16 @@ type image struct {
 func Open(fsys vfs.FS, dir string, id Identity) (*Store, error) {
 	dir = fs.Resolve(fsys, dir)
 	s := &Store{fsys: fsys, dir: dir, identity: id, receiving: map[string]bool{}}
-	if err := fsys.MkdirAll(dir); err != nil {
+	names, err := fsys.List(dir)
+	isNew := errors.Is(err, fs.ErrNotExist)
+	if err != nil && !isNew {
+		return nil, fmt.Errorf("snapshot: listing the directory %s: %w", dir, err)
+	}
+	if err := fsys.MkdirAll(dir); err != nil { // It also makes the name of an existing directory durable.
 		return nil, fmt.Errorf("snapshot: creating the directory %s: %w", dir, err)
 	}
-	names, err := fsys.List(dir)
-	if err != nil {
-		return nil, fmt.Errorf("snapshot: listing the directory %s: %w", dir, err)
+	if isNew {
+		return s, nil
 	}
 	for _, name := range names {
 		switch {

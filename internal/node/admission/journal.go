@@ -10,8 +10,8 @@ import (
 )
 
 // OpenJournal opens a directory's journal and replays it, which rewrites any log data that a power
-// cut may have lost. A directory without a journal gets a new one, and the returned identity
-// records that. Under Options.Manual the journal flushes one file after the other (Sequential).
+// cut may have lost. A directory without a journal gets a new one, and the node file and the returned
+// identity record that. Under Options.Manual the journal flushes one file after the other (Sequential).
 func OpenJournal(opts config.Options, id *Identity, seed uint64, flushed func()) (*journal.FS, *Identity, error) {
 	files, writes, err := journal.Open(opts.FS, journal.Options{Dir: opts.Dir, ID: id.Directory, Exists: id.Journaled,
 		Seed: seed, Flushed: flushed, Sequential: opts.Manual})
@@ -25,7 +25,7 @@ func OpenJournal(opts config.Options, id *Identity, seed uint64, flushed func())
 		next := *id
 		next.Journaled = true
 		if err := next.Save(opts.FS, opts.Dir); err != nil {
-			return nil, nil, errors.Join(fmt.Errorf("node: recording that there is a journal: %w", err), files.Close())
+			return nil, nil, errors.Join(fmt.Errorf("node: writing the node file: %w", err), files.Close())
 		}
 		id = &next
 	}

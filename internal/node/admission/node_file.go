@@ -109,7 +109,8 @@ func (id *Identity) file() *datadir.Identity {
 // Save durably replaces the node file in dir.
 func (id *Identity) Save(fsys fs.FS, dir string) error { return id.file().Save(fsys, dir) }
 
-// LoadIdentity reads the node file, or creates one if the directory holds no groups yet.
+// LoadIdentity reads the node file. If there is none and the directory holds no groups yet, it returns a new identity,
+// which OpenJournal saves.
 func LoadIdentity(
 	fsys fs.FS, dir string, cluster [16]byte, self raft.NodeID, join bool, newUUID func() model.UUID,
 ) (*Identity, error) {
@@ -122,8 +123,7 @@ func LoadIdentity(
 		case !errors.Is(err, fs.ErrNotExist):
 			return nil, fmt.Errorf("node: looking for groups in %s: %w; nothing was changed", dir, err)
 		}
-		id := &Identity{Cluster: cluster, Node: self, Directory: newUUID(), Joined: join}
-		return id, id.Save(fsys, dir)
+		return &Identity{Cluster: cluster, Node: self, Directory: newUUID(), Joined: join}, nil
 	}
 	switch {
 	case err != nil:

@@ -33,6 +33,7 @@ func TestUnsyncedNodeFileIsSettled(t *testing.T) {
 	fresh := func() model.UUID { return model.UUID{1} }
 	id, err := LoadIdentity(d, "data", config.ClusterID("c"), "n1", false, fresh)
 	require.NoError(t, err)
+	require.NoError(t, id.Save(d, "data"))
 	d.Inject(disk.Fault{Ops: []disk.OpKind{disk.OpSyncDir}, Count: 1})
 	require.ErrorIs(t, id.withPin("n2", model.UUID{2}).Save(d, "data"), disk.ErrIO)
 

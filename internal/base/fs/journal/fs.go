@@ -119,6 +119,7 @@ func Open(under fs.FS, o Options) (j *FS, writes int, err error) {
 		if err := j.create(); err != nil {
 			return nil, 0, fmt.Errorf("journal: creating %s: %w", j.name(), err)
 		}
+		return j, 0, nil
 	}
 	c, err := read(under, j.name(), o.ID)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -342,7 +343,7 @@ func (j *FS) checkpoint(more []*file, full bool) error {
 	return nil
 }
 
-// create durably creates the journal.
+// create durably creates the journal, and leaves it ready for records.
 func (j *FS) create() error {
 	aside := j.name() + ".tmp"
 	if err := j.FS.Remove(aside); err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -352,7 +353,8 @@ func (j *FS) create() error {
 	if err != nil {
 		return err
 	}
-	t := journal{file: f, seq: 1, random: j.turn.random}
+	t := &j.turn
+	t.file, t.size, t.seq = f, firstSize, 1
 	if err = f.Zero(0, firstSize); err == nil {
 		err = t.restart(j.opts.ID)
 	}
@@ -361,6 +363,9 @@ func (j *FS) create() error {
 	}
 	if err == nil {
 		err = j.FS.SyncDir(path.Clean(j.opts.Dir))
+	}
+	if err == nil {
+		t.file, err = j.FS.Open(j.name())
 	}
 	return err
 }
