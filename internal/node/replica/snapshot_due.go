@@ -63,7 +63,10 @@ func (s *applyState) maybeSnapshot() {
 	}
 	applied := s.progress.applied.Load()
 	last, opts := s.snapshots.newest(), s.r.liveOpts.Load()
-	due := applied-uint64(last.begunIndex) >= opts.ImageEveryEntries || s.hasGrown(last, opts) || s.r.dueEarly()
+	grown := applied-uint64(last.begunIndex) >= opts.ImageEveryEntries || s.hasGrown(last, opts)
+	// Callers wait for the replay after a restart. A snapshot would slow it down, and be outdated at its end.
+	replayed := applied >= s.r.replay.target.Load()
+	due := (grown && replayed) || s.r.dueEarly()
 	wanted := s.r.wantsSnapshot() && applied > 0
 	if !wanted && (!due || applied == uint64(last.index)) {
 		return

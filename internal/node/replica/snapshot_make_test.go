@@ -370,3 +370,22 @@ func TestNothingFollowsWhatAMachineRefused(t *testing.T) {
 	require.NoError(t, h.r.roles.load().Err)
 	h.Stop = make(chan struct{}) // for Close
 }
+
+func TestNoSnapshotBeginsBeforeTheLogIsReplayed(t *testing.T) {
+	h := newHandNode(t, 3, handStore())
+	m, records := h.appended(1, 0, 0, raft.KindEmpty, raft.KindData, raft.KindData, raft.KindData)
+	h.say(m, records...)
+	h.settle()
+	h.disk = h.disk.KillProcess()
+	h.open(3, eager(), false)
+	commit := func(index raft.Index) {
+		m, _ := h.appended(1, 4, index)
+		h.say(m)
+		h.settle()
+		require.EqualValues(t, index, h.r.progress.applied.Load())
+	}
+	commit(3)
+	require.Zero(t, h.r.snapshots.newest().index)
+	commit(4)
+	require.EqualValues(t, 4, h.r.snapshots.newest().index)
+}
