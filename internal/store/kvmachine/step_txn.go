@@ -94,6 +94,9 @@ func (s *applier) executeBranch(t *model.Txn, taken *branch) (data any, err erro
 // entry, and a restart applies thousands of entries at a time.
 func (s *applier) writes(ops []model.Op) (err error) {
 	for i := 0; i < len(ops) && err == nil; i++ {
+		if i > 0 && i%prefetchEntries == 0 {
+			s.prefetchOps(ops[i:])
+		}
 		switch op := &ops[i]; op.Kind {
 		case model.OpPut:
 			err = s.put(op)
