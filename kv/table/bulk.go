@@ -1,7 +1,6 @@
 package table
 
 import (
-	"bytes"
 	"context"
 	"iter"
 
@@ -85,7 +84,6 @@ func encodeRows[K any](t *core, all iter.Seq2[K, any], opts PutOptions) iter.Seq
 			if err == nil {
 				data, err = t.rows.EncodePut(storeKey, value, opts.internal())
 			}
-			data = bytes.Clone(data) // A custom codec may return the row's own memory.
 			if !yield(rows.EncodedRow{StoreKey: storeKey, Data: data}, err) {
 				return
 			}

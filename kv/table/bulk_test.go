@@ -309,3 +309,47 @@ func TestLoadNeedsNoSpaceOrRightForTheCounter(t *testing.T) {
 		})
 	}
 }
+
+func TestEveryRowOfALoadKeepsTheFieldsThatTheProgramLacks(t *testing.T) {
+	type older struct{ Name string }
+	type newer struct{ Name, City string }
+	onEachDB(t, func(t *testing.T, ctx context.Context, db kv.DB) {
+		wide := table.New[int, newer]("people").On(db)
+		_, err := wide.Load(ctx, slices.All(slices.Repeat([]newer{{"old", "Oslo"}}, 9)), table.BulkOptions{})
+		require.NoError(t, err)
+		narrow := table.New[int, older]("people").On(db)
+		_, err = narrow.Load(ctx, slices.All(slices.Repeat([]older{{"new"}}, 9)), table.BulkOptions{BatchRows: 3})
+		require.NoError(t, err)
+		for id := range 9 {
+			row, err := wide.Get(ctx, id)
+			require.NoError(t, err)
+			require.Equal(t, newer{"new", "Oslo"}, row)
+		}
+	})
+}
+
+// sameBytes is a codec that returns a row's own memory.
+type sameBytes struct{}
+
+func (sameBytes) Marshal(value any) ([]byte, error) { return value.([]byte), nil }
+
+func (sameBytes) Unmarshal(data []byte, pointer any) error {
+	*pointer.(*[]byte) = slices.Clone(data)
+	return nil
+}
+
+func TestTheRowsOfALoadMayShareMemory(t *testing.T) {
+	onEachDB(t, func(t *testing.T, ctx context.Context, db kv.DB) {
+		blobs := table.NewWith[int, []byte]("blobs", table.Options{Codec: sameBytes{}}).On(db)
+		_, err := blobs.Load(ctx, func(yield func(int, []byte) bool) {
+			for row := []byte{0}; row[0] < 3 && yield(int(row[0]), row); row[0]++ {
+			}
+		}, table.BulkOptions{})
+		require.NoError(t, err)
+		for id := range 3 {
+			row, err := blobs.Get(ctx, id)
+			require.NoError(t, err)
+			require.Equal(t, []byte{byte(id)}, row)
+		}
+	})
+}

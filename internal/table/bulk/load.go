@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"iter"
+	"slices"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/session/once"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
@@ -81,7 +82,7 @@ func (l *loader) store(ctx context.Context, raiseCounter bool) error {
 			}
 		}
 		tx.OnCommit(func(model.Revision) {
-			l.waiting = l.waiting[stored:]
+			l.waiting = slices.Delete(l.waiting, 0, stored)
 			l.Committed(stored)
 		})
 		return refusal == nil && stored < len(l.waiting), nil

@@ -1,6 +1,7 @@
 package rowcodec
 
 import (
+	"bytes"
 	"fmt"
 	"reflect"
 	"strings"
@@ -24,7 +25,7 @@ func (c Custom) Marshal(pointer any) ([]byte, error) {
 	if err := c.Codec.Unmarshal(data, reflect.New(value.Type()).Interface()); err != nil {
 		return nil, fmt.Errorf("it cannot be read back by its Codec: %w", err)
 	}
-	return data, nil
+	return bytes.Clone(data), nil // The codec may return the row's own memory, which the caller may reuse.
 }
 
 // Unmarshal never finds an unknown field.

@@ -5,6 +5,8 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/api/limits/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
+	"github.com/ledgerkv/ledgerkv/internal/table/source"
+	"github.com/ledgerkv/ledgerkv/internal/table/tablecatalog"
 	"github.com/ledgerkv/ledgerkv/kv/txn"
 )
 
@@ -46,11 +48,51 @@ func (t *Table) PutRows(tx *txn.Tx, rows []EncodedRow, opts PutOptions) (int, er
 	if err := t.prefetchPuts(tx, rows, opts); err != nil {
 		return 0, err
 	}
+	var shared registration
 	for i, row := range rows {
-		put := func() error { return t.putEncoded(tx, row.StoreKey, row.Data, putRequest{PutOptions: opts}) }
+		put := func() error { return t.putSharing(tx, &shared, row, putRequest{PutOptions: opts}) }
 		if err := tx.Internal().Write(t.schema.Name, put); err != nil {
 			return i, err
 		}
 	}
 	return len(rows), tx.Err()
+}
+
+// registration is what putEncoded derives from the catalog. The zero value is not known yet.
+type registration struct {
+	known       bool
+	catalog     tablecatalog.Catalog
+	lacksFields bool
+}
+
+// putSharing is putEncoded for one of many rows, which register only once if they can.
+func (t *Table) putSharing(tx *txn.Tx, shared *registration, row EncodedRow, opts putRequest) (err error) {
+	if !t.registersAlike(tx) {
+		return t.putEncoded(tx, row.StoreKey, row.Data, opts)
+	}
+	if !shared.known {
+		c, err := t.registerPut(tx)
+		if err != nil {
+			return err
+		}
+		*shared = registration{known: true, catalog: c, lacksFields: t.schema.LacksFields(c)}
+	}
+	if shared.lacksFields || source.HasUnknown(tx, row.StoreKey) {
+		if row.Data, err = t.withStoredFields(tx, shared.catalog, row.StoreKey, row.Data); err != nil {
+			return err
+		}
+	}
+	return t.putAdmitted(tx, shared.catalog, row.StoreKey, row.Data, opts)
+}
+
+// registersAlike reports whether registerPut would return the same as for the transaction's previous put.
+func (t *Table) registersAlike(tx *txn.Tx) bool {
+	switch attempt := tx.Internal(); {
+	case attempt.ReadOnly, tx.Err() != nil:
+		return false
+	case len(t.schema.Migrations()) > 0:
+		return false // Whether one is due also depends on the rows.
+	default:
+		return !attempt.Buffer.Wrote(t.schema.CatalogKey) // Any put may write it, and so may its callbacks.
+	}
 }

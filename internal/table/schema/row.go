@@ -11,6 +11,7 @@ import (
 // Codec is the codec of one table. *rowcodec.Codec describes the methods in full.
 type Codec interface {
 	// Marshal and Unmarshal convert a value. unknown is set if the data may have fields that the value lacks.
+	// The result of Marshal shares no memory with the value.
 	Marshal(pointer any) ([]byte, error)
 	Unmarshal(data []byte, pointer any) (unknown bool, err error)
 	// ForIndexes returns the value that index functions get for a decoded row.
