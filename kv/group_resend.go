@@ -26,7 +26,7 @@ func (r groupReplica) proposeInSession(ctx context.Context, entry []byte) (state
 			result, timing, err = r.proposeAnywhere(ctx, entry)
 			return result, err
 		}
-		stamped := bodies.Get().(*body)
+		stamped := newBody(len(entry) + kvmachine.MaxStampBytes)
 		stamped.bytes = kvmachine.StampInto(stamped.bytes, entry, w)
 		result, timing, err = r.proposeAnywhere(ctx, stamped.bytes)
 		stamped.recycle(err)

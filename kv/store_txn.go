@@ -190,7 +190,7 @@ func (s *Store) proposeTxn(ctx context.Context, c *call, txn *Txn) (statemachine
 	if err := c.record().CheckTxn(txn); err != nil {
 		return statemachine.Result{}, err
 	}
-	b := bodies.Get().(*body)
+	b := newBody(kvmachine.TxnSize(txn))
 	b.bytes = kvmachine.AppendTxn(b.bytes[:0], *txn)
 	// The entry may fit without the reservation.
 	if txn.Reservation.ID != 0 && len(b.bytes)+kvmachine.MaxStampBytes > s.replica.MaxBody() {

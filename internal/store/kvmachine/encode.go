@@ -85,6 +85,9 @@ func AppendTxn(dst []byte, txn model.Txn) []byte {
 	return appendTxn(appendEnvelope(dst, size), commandTxn, &txn)
 }
 
+// TxnSize returns the number of bytes that AppendTxn appends.
+func TxnSize(txn *model.Txn) int { return envelopeHeaderSize + txnSize(txn) }
+
 func txnSize(txn *model.Txn) int {
 	size := txnHeaderSize + opsSize(txn.Success) + opsSize(txn.Failure)
 	if txn.Reservation.ID != 0 {
