@@ -34,7 +34,7 @@ type Phase struct {
 	// Device is a directory on the device whose flushes are counted. If it is empty, none are.
 	Device string
 	// Then, if not nil, is called after each successful operation, and is timed as part of it.
-	Then func(ctx context.Context) error
+	Then func(ctx context.Context, kind Kind) error
 	// Progress, if not nil, is called every half second of the window with how many operations have
 	// ended in it so far.
 	Progress func(ended uint64)
@@ -177,7 +177,7 @@ func (c *caller) do(ctx context.Context, begun time.Duration, late bool) time.Du
 	kind := c.op.Kind
 	done, err := c.call(ctx)
 	if err == nil && c.Then != nil {
-		err = c.Then(ctx)
+		err = c.Then(ctx, kind)
 	}
 	ended := c.Clock.Now()
 	c.recorder.add(c.op.Worker, outcome{kind: kind, begun: begun, ended: ended, late: late, done: done, err: err})

@@ -205,7 +205,11 @@ const (
 	ReadModifyWrite Kind = "read-modify-write"
 	// RowPut puts a struct that contains Value into a typed table. [Key, Value]
 	RowPut Kind = "row-put"
-	// RowGet reads such a row through the table. RowGetRaw reads only its bytes, and RowGetDecode
+	// IndexedPut is RowPut for a table with an index, whose entry changes with Value. [Key, Value]
+	IndexedPut Kind = "indexed-put"
+	// HandlePut is Put through the Host.DB of the leader's node. [Key, Value]
+	HandlePut Kind = "handle-put"
+	// RowGet reads a RowPut's row through the table. RowGetRaw reads only its bytes, and RowGetDecode
 	// then decodes them itself. [Key]
 	RowGet       Kind = "row-get"
 	RowGetRaw    Kind = "row-get-raw"

@@ -239,8 +239,18 @@ func (c *cluster) Do(ctx context.Context, op *load.Op) (load.Done, error) {
 			return load.Done{}, err
 		}
 		return doRow(ctx, s, op)
+	case load.IndexedPut, load.HandlePut:
+		if routed, ok := any(c).(routedPutter); ok {
+			return load.Done{Items: 1, Bytes: len(op.Value)}, routed.putRouted(ctx, op)
+		}
+		return load.Done{}, load.ErrUnsupported
 	}
 	return c.calls.Do(ctx, op)
+}
+
+// routedPutter is a cluster that was built with routes.go.
+type routedPutter interface {
+	putRouted(ctx context.Context, op *load.Op) error
 }
 
 // Flushes counts the flushes of all members; see load.FlushCounter.

@@ -2,8 +2,10 @@ package ours
 
 import (
 	"context"
+	"encoding/binary"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/bench/load"
 	"github.com/ledgerkv/ledgerkv/internal/bench/workloads/indexed"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/table"
@@ -12,6 +14,29 @@ import (
 // A baseline of release 0.9 or earlier is built without this file, because it has no Host.DB.
 
 var _ indexed.Routed = (*cluster)(nil)
+
+var (
+	indexedRows = table.New[string, row]("indexed-rows")
+	_           = table.Index(indexedRows, "cost", func(r row) int { return r.Cost })
+)
+
+// putRouted does a load.IndexedPut or a load.HandlePut on the leader's node.
+func (c *cluster) putRouted(ctx context.Context, op *load.Op) error {
+	e, ok := c.calls.(*embedded)
+	if !ok {
+		return load.ErrUnsupported
+	}
+	leader, err := e.leader(ctx, 0)
+	if err != nil {
+		return err
+	}
+	if op.Kind == load.IndexedPut {
+		r := row{Owner: "alice", State: "queued", Cost: int(binary.BigEndian.Uint16(op.Value)), Payload: op.Value}
+		return indexedRows.On(leader.store).Put(ctx, string(op.Key), r)
+	}
+	_, err = e.leads[0].Load().local.Load().host.DB(leader.Name()).Put(ctx, op.Key, op.Value)
+	return err
+}
 
 // Handle implements indexed.Routed.
 func (c *cluster) Handle() indexed.Reader {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -42,6 +43,9 @@ func (c *cell) startWatchers(ctx context.Context, cluster load.Cluster, p report
 		return nil, nil
 	}
 	coordinator, ok := cluster.(load.Coordinator)
+	if !ok && !slices.Contains(c.work.kinds, load.Coordinate) {
+		return nil, nil // The workload also measures systems that have no watches.
+	}
 	if !ok {
 		return nil, load.ErrUnsupported
 	}
@@ -153,11 +157,14 @@ func (a *watcherSet) await(ctx context.Context, changes uint64) error {
 }
 
 // then returns the function for load.Phase.Then, which runs as part of each operation.
-func (a *watcherSet) then() func(context.Context) error {
+func (a *watcherSet) then() func(context.Context, load.Kind) error {
 	if a == nil || !a.all {
 		return nil
 	}
-	return func(ctx context.Context) error {
+	return func(ctx context.Context, kind load.Kind) error {
+		if kind != load.Put {
+			return nil
+		}
 		puts := a.puts.Add(1)
 		if !a.toldAll {
 			return nil

@@ -52,6 +52,8 @@ type cell struct {
 	Period time.Duration `json:"period_ns,omitempty"`
 	// BulkFill fills even a small store with transactions, which is faster.
 	BulkFill bool `json:"bulk_fill,omitempty"`
+	// FillHistory overwrites keys before the warm-up, until a history of the default size is full.
+	FillHistory bool `json:"fill_history,omitempty"`
 	// Dir is an existing directory for the cell's exclusive use.
 	Dir string `json:"dir"`
 	// Reopens is set if Dir has the data of another process's cluster, which is to be opened and kept.
@@ -206,6 +208,11 @@ func (c *cell) loops(ctx context.Context, cluster load.Cluster, points []report.
 	if c.work.preload {
 		if err := c.preload(ctx, cluster, t, points[0]); err != nil {
 			return fmt.Errorf("filling: %w", err)
+		}
+	}
+	if c.FillHistory {
+		if err := c.fillHistory(ctx, cluster, t, points[0]); err != nil {
+			return fmt.Errorf("filling the history: %w", err)
 		}
 	}
 	device := c.Dir

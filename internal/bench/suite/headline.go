@@ -76,8 +76,11 @@ func inHeadline(workload, system string) bool {
 // steadyWindow is long enough for Pebble to compact, and for dragonboat to take a snapshot.
 const steadyWindow = 20 * time.Second
 
-// steadyWorkloads are those that write enough for that.
-var steadyWorkloads = []string{"put", "txn-10", "put-rate"}
+// isSteady reports whether a workload writes enough for that.
+func isSteady(workload string) bool {
+	return slices.Contains([]string{"put", "txn-10", "put-rate", "put-3m", "put-ranged"}, workload) ||
+		isRoutedPut(workload)
+}
 
 // headlineCells reduces cells to the points of the headline.
 func (s *Settings) headlineCells(cells []*cell) []*cell {
@@ -88,9 +91,6 @@ func (s *Settings) headlineCells(cells []*cell) []*cell {
 			})
 		})
 		c.BulkFill = true
-		if s.steady && slices.Contains(steadyWorkloads, c.Workload) {
-			c.Window = steadyWindow
-		}
 		return len(c.Points) == 0 || !inHeadline(c.Workload, c.System)
 	})
 }

@@ -94,7 +94,7 @@ func (s *source) Next(op *load.Op, before load.Done) {
 	op.Kind = s.mix.choose(s.rng)
 	op.Group = 0
 	switch op.Kind {
-	case load.Put, load.SessionPut:
+	case load.Put, load.SessionPut, load.IndexedPut, load.HandlePut:
 		op.Value = s.values.Next()
 		if s.inserts {
 			op.Key = load.AppendKey(s.key[:0], s.traffic.keys+s.inserted.Add(1)-1)

@@ -49,7 +49,10 @@ func (s *Settings) plan(systems []load.System, round int) []*cell {
 	}
 	if s.Headline || s.speed {
 		for _, c := range out {
-			c.includeSweeping()
+			c.includeSweeping(s.Headline && !s.steady)
+			if s.steady && isSteady(c.Workload) {
+				c.Window = steadyWindow
+			}
 		}
 	}
 	if s.Headline {
@@ -83,7 +86,7 @@ func (s *Settings) targetsOf(system string) (targets []report.Target) {
 		return queueTargets(system, s.Scale)
 	}
 	if s.speed {
-		return speedTargets()
+		return slices.Concat(writeTargets(), speedTargets())
 	}
 	if s.tables {
 		return tableTargets()
@@ -200,7 +203,7 @@ func (s *Settings) pointsOf(w *workload, shape int) []report.Point {
 // estimate returns about how long cells take.
 func estimate(cells []*cell) time.Duration {
 	const start, settleTime, episode = 1500 * time.Millisecond, 12 * time.Second, 6 * time.Second
-	const fillRate, bulkFillRate = 20_000, 50_000
+	const fillRate, bulkFillRate, historyFillRate = 20_000, 50_000, 150_000
 	all := workloads()
 	var sum time.Duration
 	for _, c := range cells {
@@ -210,6 +213,9 @@ func estimate(cells []*cell) time.Duration {
 			sum += time.Duration(float64(w.keys)*c.Scale/bulkFillRate) * time.Second
 		} else if w.preload {
 			sum += time.Duration(float64(w.keys)*c.Scale/fillRate) * time.Second
+		}
+		if c.FillHistory {
+			sum += time.Duration(historyPuts*c.Scale/historyFillRate) * time.Second
 		}
 		for _, p := range c.Points {
 			switch {

@@ -23,6 +23,8 @@ const (
 	// store.
 	manyToFill = 500_000
 	fillBatch  = 64
+	// historyPuts is the number of small puts that fill the default history of 128 MiB, and half of it again.
+	historyPuts = 1_400_000
 	// fillTries is how many times a failing operation is tried, with pauses in between.
 	fillTries = 20
 	fillPause = 100 * time.Millisecond
@@ -43,6 +45,23 @@ func (c *cell) preload(ctx context.Context, cluster load.Cluster, t *traffic, p 
 		f.batch = fillBatch
 	}
 	return f.fill(ctx)
+}
+
+// fillHistory overwrites the traffic's keys with small values, so that old versions are removed from then on.
+// Transactions do that in seconds, however slow the workload's own writes are.
+func (c *cell) fillHistory(ctx context.Context, cluster load.Cluster, t *traffic, p report.Point) error {
+	if err := c.tell(message{Point: p, Doing: "filling the history"}); err != nil {
+		return err
+	}
+	for left := scaled(historyPuts, c.Scale); left > 0; {
+		f := filler{cluster: cluster, keys: min(left, max(t.keys, manyKeys)), batch: fillBatch,
+			valueBytes: smallValue, seed: c.Seed + left}
+		if err := f.fill(ctx); err != nil {
+			return err
+		}
+		left -= f.keys
+	}
+	return nil
 }
 
 // filler fills a store or a log.

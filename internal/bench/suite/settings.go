@@ -62,11 +62,11 @@ type Settings struct {
 	// List prints the available choices.
 	List bool
 
-	// steady gives the headline's heavy writes a window in which they reach their steady state.
+	// steady gives the heavy writes of Headline and speed a window in which they reach their steady state.
 	steady bool
 	// queues is like Streams, for the targets of workers.
 	queues bool
-	// speed does the same for the targets with delay, contention, large values and a large store.
+	// speed does the same for the targets of writes, delay, contention, large values and a large store.
 	speed bool
 	// tables does the same for the targets of indexed tables, an idle worker and many stores.
 	tables bool
@@ -160,7 +160,7 @@ func Define(flags *flag.FlagSet, running bool) *Settings {
 	flags.BoolVar(&s.Streams, "streams", false, "measure only the comparisons of streams")
 	flags.BoolVar(&s.Backups, "backups", false, "measure only the comparisons of backups")
 	flags.BoolVar(&s.queues, "queues", false, "measure only the comparisons of work queues")
-	flags.BoolVar(&s.speed, "speed", false, "measure only the comparisons of delay, contention and size")
+	flags.BoolVar(&s.speed, "speed", false, "measure only the comparisons of writes, delay, contention and size")
 	flags.BoolVar(&s.tables, "tables", false, "measure only the comparisons of tables and of idle costs")
 	flags.BoolVar(&s.transactions, "transactions", false, "measure only the comparisons with PostgreSQL")
 	flags.Uint64Var(&s.rows, "rows", 0,
@@ -200,7 +200,7 @@ func (s *Settings) finish(flags map[string]bool, systems []load.System) error {
 		setUnless(flags["window"], &s.Window, 15*time.Second) // three backups of continuous archiving
 		setUnless(flags["systems"], &s.Systems, []string{"ledgerkv-pebble"})
 	}
-	s.steady = s.Headline && !flags["window"]
+	s.steady = (s.Headline || s.speed) && !flags["window"]
 	if s.Headline || s.queues || s.speed || s.transactions {
 		setUnless(flags["window"], &s.Window, 3*time.Second)
 		setUnless(flags["warm-up"], &s.WarmUp, 500*time.Millisecond)

@@ -88,18 +88,20 @@ func measureStore(ctx context.Context, c *cell, p report.Point) (m load.Measure,
 	}
 }
 
-// includeSweeping makes a cell that writes much to Pebble include flushes, compactions and the removal
-// of old versions. It shortens the history, fills that during the warm-up, and doubles the window.
-func (c *cell) includeSweeping() {
-	if c.System != onDisk && c.System != baselineOf(onDisk) {
-		return
-	}
-	switch c.Workload {
-	case "put", "put-4k", "put-rate", "txn-10", "mix-90-10", "groups":
+// includeSweeping makes a cell that writes much to Pebble include flushes, compactions and the removal of old
+// versions. It fills the default history beforehand. If hurried is set, it shortens the history instead.
+func (c *cell) includeSweeping(hurried bool) {
+	ours := c.System == onDisk || c.System == baselineOf(onDisk)
+	heavy := isSteady(c.Workload) || c.Workload == "put-4k" || c.Workload == "mix-90-10"
+	switch {
+	case heavy && !hurried:
+		c.FillHistory = ours || c.System == boatOnDisk // It has no history, but its files should be as old.
+	case !ours:
+	case heavy, c.Workload == "groups": // Filling the history of every group would take too long.
 		c.History = cmp.Or(c.History, c.Window)
 		c.WarmUp = max(c.WarmUp, c.Window)
 		c.Window *= 2
-	case "store-10m", "put-3m": // Filling it has exceeded the history's size limit.
+	case c.Workload == "store-10m": // Filling it has exceeded the history's size limit.
 		c.Window *= 4
 	}
 }
@@ -128,12 +130,9 @@ func speedTargets() []report.Target {
 			Of: store, Against: on(old, "store-10m", busy)},
 		{Title: "disk for 10,000,000 keys against bare Pebble", Figure: report.NodeDisk,
 			Of: store, Against: on(barePebble, "store-10m-alone", busy), AgainstShape: load.OneNode},
-		rate("puts among 3,000,000 keys against the baseline", "put-3m", busy, old),
-		rate("puts among 3,000,000 keys against dragonboat on Pebble", "put-3m", busy, boatOnDisk),
 		{Title: "CPU of the engine's puts among 3,000,000 keys against bare Pebble", Figure: report.CPUPerOp,
 			Of: on(ourEngine, "engine-3m", oneCaller), Against: on(bareEngine, "engine-3m", oneCaller)},
 		rate("put of 4 KiB against the baseline", "put-4k", busy, old),
-		rate("Pebble txn-10 against the baseline", "txn-10", busy, old),
 		rate("Pebble txn-10 against etcd", "txn-10", busy, etcd),
 	}
 }

@@ -2,6 +2,7 @@ package suite
 
 import (
 	"io"
+	"strings"
 	"testing"
 	"time"
 
@@ -17,19 +18,34 @@ func TestSpeedFillsTheLargeStoreOnceAndIncludesSweeping(t *testing.T) {
 	planned := func(round int) (cells []string) {
 		for _, c := range s.plan(s.measured(systems()), round) {
 			cells = append(cells, c.Workload+" "+c.System)
-			if c.Workload == "put-4k" {
-				require.Positive(t, c.History)
-				require.GreaterOrEqual(t, c.WarmUp, c.History)
+			if strings.HasPrefix(c.Workload, "put") {
+				require.Zero(t, c.History)
+				require.True(t, c.FillHistory, c.Workload)
 			}
 		}
 		return cells
 	}
 	each := []string{"transfer-hot-2ms " + onDisk}
-	for _, w := range []string{"transfer-2ms ", "put-4k ", "put-3m ", "txn-10 "} {
+	for _, w := range []string{"transfer-2ms ", "put-4k ", "put-3m ", "txn-10 ", "put ", "put-ranged "} {
 		each = append(each, w+onDisk, w+baselineOf(onDisk))
+	}
+	for _, w := range routedPuts() {
+		each = append(each, w.Name+" "+onDisk, w.Name+" "+baselineOf(onDisk))
 	}
 	require.ElementsMatch(t, append(each, "store-10m "+onDisk, "store-10m "+baselineOf(onDisk)), planned(0))
 	require.ElementsMatch(t, each, planned(1))
+}
+
+func TestEveryRouteOfAPutIsFlushedByAQuorum(t *testing.T) {
+	t.Parallel()
+	for _, w := range routedPuts()[:len(putRoutes)-1] {
+		t.Run(w.Name, func(t *testing.T) {
+			t.Parallel()
+			for p, m := range small(t, &w, w.shapes[0], workers(2)) {
+				checkMeasure(t, &w, p, m)
+			}
+		})
+	}
 }
 
 func TestASortedFillWritesEveryKey(t *testing.T) {

@@ -185,7 +185,8 @@ func countsFlushes(w *workload, shape load.Shape) bool { return onlyWrites(w) &&
 // onlyWrites reports whether a workload is a closed loop of durable writes.
 func onlyWrites(w *workload) bool {
 	return w.Axis == report.ByWorkers && slices.ContainsFunc(w.mix, func(s share) bool {
-		return slices.Contains([]load.Kind{load.Put, load.Txn, load.Append, load.Tail}, s.kind) && s.weight == 100
+		writes := []load.Kind{load.Put, load.IndexedPut, load.HandlePut, load.Txn, load.Append, load.Tail}
+		return slices.Contains(writes, s.kind) && s.weight == 100
 	})
 }
 

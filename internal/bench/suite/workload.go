@@ -122,6 +122,8 @@ func describe(name, title, about string, axis report.Axis, shows report.Figure) 
 // workloads returns all workloads, in the order of reports.
 func workloads() []workload {
 	all := writes()
+	all = append(all, rangedPuts())
+	all = append(all, routedPuts()...)
 	all = append(all, transfers()...)
 	all = append(all, reads()...)
 	all = append(all, tables()...)

@@ -80,13 +80,14 @@ func (s System) Info() load.Info {
 	}
 	if s.Versions {
 		info.Variant = true
-		info.Kinds = []load.Kind{load.Put, load.Get, load.GetLocal, load.Txn}
+		info.Kinds = []load.Kind{load.Put, load.Get, load.GetLocal, load.Txn, load.Range}
 		info.Weaker = nil
 		info.Counts += "; those of Pebble's tables are not in it"
 		info.Settings = []string{
 			"as dragonboat, but the state is in Pebble, as an IOnDiskStateMachine",
 			"snapshot every 1,500,000 entries, which only flushes Pebble",
 			"each put adds a version, without reading the last one; old versions are never removed",
+			"range: ReadIndex, then a copy of each key's latest version; there are no watches",
 			"Pebble has no WAL, a cache of 80 MiB, memtables of 8 MiB and Bloom filters, like LedgerKV's",
 		}
 	}
@@ -163,6 +164,10 @@ func (n *node) do(ctx context.Context, op *load.Op) (load.Done, error) {
 		return load.Done{Items: 1, Bytes: len(op.Value)}, n.propose(ctx, shard, append([]byte(nil), op.Value...))
 	case load.Get:
 		return n.read(ctx, shard, op.Key)
+	case load.Range:
+		if n.keepsVersions() {
+			return n.read(ctx, shard, keyRange{from: op.Key, limit: op.Limit})
+		}
 	case load.GetLocal:
 		return found(n.host.StaleRead(shard, op.Key))
 	}
@@ -183,7 +188,7 @@ func (n *node) propose(ctx context.Context, shard uint64, command []byte) error 
 	return nil
 }
 
-func (n *node) read(ctx context.Context, shard uint64, key []byte) (load.Done, error) {
+func (n *node) read(ctx context.Context, shard uint64, query any) (load.Done, error) {
 	request, err := n.host.ReadIndex(shard, patience)
 	if err != nil {
 		return load.Done{}, err
@@ -192,7 +197,7 @@ func (n *node) read(ctx context.Context, shard uint64, key []byte) (load.Done, e
 		return load.Done{}, err
 	}
 	defer request.Release()
-	return found(n.host.ReadLocalNode(request, key))
+	return found(n.host.ReadLocalNode(request, query))
 }
 
 // await waits for a request. A failed or abandoned request is left to the garbage collector,
@@ -212,6 +217,13 @@ func await(ctx context.Context, request *boat.RequestState) error {
 }
 
 func found(value any, err error) (load.Done, error) {
+	if pairs, ok := value.([]pair); ok && err == nil {
+		done := load.Done{Items: len(pairs)}
+		for _, p := range pairs {
+			done.Bytes += len(p.Value)
+		}
+		return done, nil
+	}
 	if v, _ := value.([]byte); v != nil && err == nil {
 		return load.Done{Items: 1, Bytes: len(v)}, nil
 	}

@@ -45,12 +45,25 @@ func prefixLength(record []byte) int {
 	return n + int(length)
 }
 
+// nextPrefix appends the prefix that follows another, which lets Pebble skip a key's old versions.
+func nextPrefix(to, prefix []byte) []byte {
+	to = append(to, prefix...)
+	for i := len(to) - 1; i >= len(to)-len(prefix); i-- {
+		to[i]++
+		if to[i] != 0 {
+			break
+		}
+	}
+	return to
+}
+
 // pebbleOptions follow the defaults of LedgerKV's engine.
 func pebbleOptions() *pebble.Options {
 	const cache, memTable, memTables = 80 << 20, 8 << 20, 4
 	comparer := *pebble.DefaultComparer
 	comparer.Name = "versions"
 	comparer.Split = prefixLength
+	comparer.ImmediateSuccessor = nextPrefix
 	o := &pebble.Options{
 		Comparer:                    &comparer,
 		Logger:                      quietLogger{pebble.DefaultLogger},
@@ -120,22 +133,45 @@ func (v *versions) Update(entries []statemachine.Entry) ([]statemachine.Entry, e
 	return entries, nil
 }
 
-// Lookup returns a copy of the latest version of a key, which is a []byte.
-func (v *versions) Lookup(key any) (any, error) {
+// keyRange asks for the first keys from one on. Shorter keys sort first.
+type keyRange struct {
+	from  []byte
+	limit int
+}
+
+// Lookup returns a copy of the latest version of a key, which is a []byte. For a keyRange it returns a []pair.
+func (v *versions) Lookup(query any) (any, error) {
 	v.mu.RLock()
 	defer v.mu.RUnlock()
 	if v.db == nil {
 		return nil, pebble.ErrClosed
+	}
+	if r, ok := query.(keyRange); ok {
+		return v.scan(r)
 	}
 	it, err := v.db.NewIter(nil)
 	if err != nil {
 		return nil, err
 	}
 	var value []byte
-	if it.SeekPrefixGE(appendPrefix(nil, key.([]byte))) {
+	if it.SeekPrefixGE(appendPrefix(nil, query.([]byte))) {
 		value = bytes.Clone(it.Value())
 	}
 	return value, it.Close()
+}
+
+func (v *versions) scan(r keyRange) ([]pair, error) {
+	it, err := v.db.NewIter(&pebble.IterOptions{UpperBound: appliedKey})
+	if err != nil {
+		return nil, err
+	}
+	pairs := make([]pair, 0, r.limit)
+	for ok := it.SeekGE(appendPrefix(nil, r.from)); ok && len(pairs) < r.limit; ok = it.NextPrefix() {
+		record := it.Key()
+		length, n := binary.Uvarint(record)
+		pairs = append(pairs, pair{bytes.Clone(record[n:][:length]), bytes.Clone(it.Value())})
+	}
+	return pairs, it.Close()
 }
 
 // Sync writes the memtables, so that the library can shorten its log.
@@ -143,7 +179,7 @@ func (v *versions) Sync() error { return v.db.Flush() }
 
 func (v *versions) PrepareSnapshot() (any, error) { return v.db.NewIter(nil) }
 
-// pair is a record in a snapshot.
+// pair is a record in a snapshot, or a key and its value in a range.
 type pair struct{ Key, Value []byte }
 
 // SaveSnapshot is called only for a replica that needs entries which the log no longer has.

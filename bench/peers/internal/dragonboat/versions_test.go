@@ -38,4 +38,10 @@ func TestVersionsSurviveASnapshotAndAReopening(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, want, string(value.([]byte)), key)
 	}
+	all := []pair{{[]byte("a"), []byte("new")}, {[]byte("ab"), []byte("old")}}
+	for limit, want := range map[int][]pair{1: all[:1], 100: all} {
+		pairs, err := to.Lookup(keyRange{from: []byte("a"), limit: limit})
+		require.NoError(t, err)
+		require.Equal(t, want, pairs)
+	}
 }
