@@ -70,7 +70,7 @@ type Engine interface {
 	// Applied returns the applied index, which is the log index passed to Batch.Commit. Revision
 	// returns the newest revision, and Compacted returns the lowest revision that can be read. All
 	// three methods describe the state after the last committed batch. They are safe for concurrent
-	// use.
+	// use. After a crash, Compacted may already be that of a batch that was lost, but at most Revision.
 	Applied() Index
 	Revision() Revision
 	Compacted() Revision
@@ -105,8 +105,8 @@ type Batch interface {
 	// modified.
 	Get(key []byte) (Item, bool, error)
 	// Put sets a key at the batch's current revision (see Advance) and returns the new item. The
-	// engine copies key and value. The caller must not change the same key twice in one revision,
-	// whether with Put or Delete.
+	// engine copies key and value, but the item may refer to the caller's. The caller must not change
+	// the same key twice in one revision, whether with Put or Delete.
 	Put(key, value []byte, lease uint64) (Item, error)
 	// Delete removes a key at the batch's current revision and reports whether the key existed.
 	Delete(key []byte) (bool, error)

@@ -36,6 +36,7 @@ func (b *batch) SetAttribute(key, value []byte) error {
 }
 
 // Attributes calls fn for each attribute (unversioned record); see [statemachine.AttributeEngine].
+// It passes the held commits to Pebble first, and may block on disk I/O.
 func (e *Engine) Attributes(fn func(statemachine.Attribute) bool) error {
 	if err := e.enter(); err != nil {
 		return err

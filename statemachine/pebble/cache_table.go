@@ -29,11 +29,14 @@ type cacheRecord struct {
 	scope, hash          uint32
 	// heldKey is keyHint.number, which is 0 for a version that was read and not written.
 	heldKey        uint32
+	_              uint32 // The size must be a multiple of 8 on 32-bit machines too.
 	create, mod    statemachine.Revision
 	version, lease uint64
 }
 
-const headerWords = int(unsafe.Sizeof(cacheRecord{}) / 8)
+const headerWords = 8
+
+var _ [8 * headerWords]byte = [unsafe.Sizeof(cacheRecord{})]byte{}
 
 // The flags of a cacheRecord. A free record has none.
 const (

@@ -74,10 +74,7 @@ func (e *Engine) flushForCheckpoint() error {
 	if err := e.foldUpTo(needed, s.health.closing); err != nil {
 		return err
 	}
-	if err := s.flush(s.health.closing); err != nil {
-		return err
-	}
-	return s.refreshDurable([]*Engine{e})
+	return e.flushStored()
 }
 
 // linkFiles has Pebble write a checkpoint. Pebble waits for any write to its manifest, which lasts as

@@ -9,20 +9,22 @@
 //
 // # Durability
 //
-// The database has no write-ahead log, because each group's Raft log serves that purpose.
-// Committing a batch adds it to a write buffer in memory. The buffer is flushed to disk when it is
-// full, when Engine.Flush is called, and when the database is closed. Commits become durable
-// atomically and in order. After a crash, an engine therefore holds the complete state as of one
-// commit, including that commit's applied index. [Engine.Durable] returns a lower bound for that
-// index. Later entries must be replayed from the Raft log.
+// The database has no write-ahead log, because each group's Raft log serves that purpose. An engine holds its commits
+// in memory and in temporary files, where all reads see them. They reach Pebble when the engines hold too much (see
+// Options.MemTableBytes), when their history has expired, when the engine is idle, and with Engine.Flush and
+// Store.Close. Versions whose history has expired by then are never written.
+//
+// Commits become durable atomically and in order. After a crash, an engine therefore has the keys and attributes of
+// one commit, and that commit's applied index. [Engine.Durable] returns a lower bound for that index. Later entries
+// must be replayed from the Raft log. The history may already be compacted as one of those entries demands, so
+// Batch.Compact may return ErrCompacted during the replay.
 //
 // # Failures
 //
 // A full disk (ErrNoSpace) is not fatal. Background flushes and compactions are retried, and
-// Engine.Flush returns ErrNoSpace. Commits continue until about three memtables (Pebble's in-memory
-// tables) are waiting to be written to disk. From then on, Commit blocks and Restore fails. Reads
-// keep working, and blocked commits resume once space is available. Store.Close does not wait for
-// space. Any commits that it cannot flush must be replayed from the Raft log.
+// Engine.Flush returns ErrNoSpace. Commits continue while there is memory for them. From then on, Commit
+// blocks and Restore fails. Reads keep working, and blocked commits resume once space is available.
+// Store.Close does not wait for space. Any commits that it cannot flush must be replayed from the Raft log.
 //
 // Any other background failure, such as an I/O error or a damaged file, stops the database but does
 // not exit the process. The failure is reported as statemachine.ErrFailed. If a file is damaged,
@@ -32,7 +34,8 @@
 //
 // # Space
 //
-// After Batch.Compact, the old revisions are removed in the background. If the removal deletes half
+// After Batch.Compact, the old revisions are removed in the background, in a busy engine within 30 s.
+// If the removal deletes half
 // of an engine's records or more, the database reclaims their disk space a few seconds later, even
 // if nothing else is written. To do so, it flushes Pebble's memtable and compacts the engine's
 // SSTables. Engines smaller than Options.MemTableBytes do not trigger this extra flush and

@@ -87,6 +87,18 @@ func (e *Engine) Flush() error {
 	return s.refreshDurable([]*Engine{e})
 }
 
+// flushStored is Flush for what Pebble has. The history of the held commits may still expire before it gets there.
+func (e *Engine) flushStored() error {
+	if err := e.enter(); err != nil {
+		return err
+	}
+	defer e.store.leave()
+	if err := e.store.flush(e.store.health.closing); err != nil {
+		return err
+	}
+	return e.store.refreshDurable([]*Engine{e})
+}
+
 // flushEngines makes the earlier commits of some engines durable. See flush for stop.
 func (s *Store) flushEngines(engines []*Engine, stop <-chan struct{}) error {
 	for _, e := range engines {
@@ -111,9 +123,7 @@ type forced struct {
 func (s *Store) flush(stop <-chan struct{}) error {
 	s.health.waiters.Add(1)
 	defer s.health.waiters.Add(-1)
-	s.forcing.Lock()
-	before := s.forced.number // flushes up to this number may lack some of the commits
-	s.forcing.Unlock()
+	before := s.lastForced() // flushes up to this number may lack some of the commits
 	for {
 		f, err := s.force()
 		if err == nil {
@@ -123,6 +133,12 @@ func (s *Store) flush(stop <-chan struct{}) error {
 			return err
 		}
 	}
+}
+
+func (s *Store) lastForced() uint64 {
+	s.forcing.Lock()
+	defer s.forcing.Unlock()
+	return s.forced.number
 }
 
 // force returns the flush in progress, or starts one. Only one runs at a time: each takes a

@@ -1,6 +1,7 @@
 package pebble
 
 import (
+	"errors"
 	"maps"
 	"math"
 	"slices"
@@ -43,14 +44,35 @@ func (e *Engine) fold(needed uint64) (more bool, err error) {
 	}
 	e.mu.Lock()
 	e.swept = f.swept
-	e.space.noteSweep(uint64(f.batch.Count())-f.deletes, f.deletes)
+	e.space.noteFold(uint64(f.batch.Count())-f.deletes, f.deletes)
 	e.foldedAt = time.Now()
 	e.mu.Unlock()
 	if f.end != f.start {
 		e.held.release(f.end)
 		s.health.signal()
 	}
-	return f.remains(), nil
+	return f.remains(), s.limitReplay(f)
+}
+
+// limitReplay starts a flush once the folds in Pebble's memtable stand for an eighth of what may be held. They may
+// write so little that they would never fill it. REQUIRES: lockFolds.
+func (s *Store) limitReplay(f *fold) error {
+	u, limits := &s.unflushed, s.health.load.limits
+	u.versions += max(f.end.versions-f.start.versions, uint64(f.end.applied-f.start.applied))
+	u.bytes += f.end.bytes - f.start.bytes
+	switch {
+	case f.batch.Len() >= s.memTableBytes: // Pebble flushes such a batch by itself.
+	case u.versions < uint64(limits.versions/8) && u.bytes < uint64(limits.fileBytes/8):
+		return nil
+	default:
+		// A flush that was running already lacks this fold, so the next fold tries again.
+		before := s.lastForced()
+		if flush, err := s.force(); err != nil || flush.number == before {
+			return err
+		}
+	}
+	u.versions, u.bytes = 0, 0
+	return nil
 }
 
 // lockFolds lets the caller write to Pebble. It is no mutex, because a fold pauses while it has the lock, and a wait
@@ -81,7 +103,8 @@ func (e *Engine) write(batch *pebble.Batch) error {
 }
 
 // foldUpTo passes the commits up to one to Pebble. If Pebble has too much to flush, it waits for that as
-// Store.flush does. The caller is between Store.enter and leave.
+// Store.flush does. On a full disk it goes on if little is held, so that a snapshot can still be read. Commits wait
+// then, so that only moves what is in memory anyway. The caller is between Store.enter and leave.
 func (e *Engine) foldUpTo(commit uint64, stop <-chan struct{}) error {
 	h := e.store.health
 	h.waiters.Add(1)
@@ -89,11 +112,14 @@ func (e *Engine) foldUpTo(commit uint64, stop <-chan struct{}) error {
 	_, last := e.held.extent()
 	commit = min(commit, last.commit)
 	for {
-		if folded, _ := e.held.extent(); folded.commit >= commit {
+		folded, _ := e.held.extent()
+		if folded.commit >= commit {
 			return h.err()
 		}
 		if h.awaitsFlush() {
-			if err := e.store.flush(stop); err != nil {
+			err := e.store.flush(stop)
+			isSmall := last.bytes-folded.bytes <= 2*uint64(h.load.limits.pageBytes)
+			if err != nil && !(isSmall && errors.Is(err, ErrNoSpace)) {
 				return err
 			}
 		}

@@ -235,9 +235,11 @@ func (h *health) isTooDeep() bool { return h.sublevels.Load() >= h.stopSublevels
 // isBehind reports whether folds have to wait for flushes or compactions.
 func (h *health) isBehind() bool { return h.awaitsFlush() || h.isTooDeep() }
 
-// stopsCommits reports whether commits have to wait. The depth of L0 counts too, because a call of Flush does not wait
-// for compactions.
-func (h *health) stopsCommits() bool { return h.load.reaches(loadFull) || h.isTooDeep() }
+// stopsCommits reports whether commits have to wait. Pebble's state counts too, because foldUpTo makes room for them
+// without waiting for compactions, and even on a full disk.
+func (h *health) stopsCommits() bool {
+	return h.load.reaches(loadFull) || h.isTooDeep() || (h.failing.Load() && h.awaitsFlush())
+}
 
 // noFailureLimit is a count of out-of-space failures that is never reached; see waitWhile.
 const noFailureLimit = math.MaxInt64

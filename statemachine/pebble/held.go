@@ -4,8 +4,6 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/cockroachdb/pebble/v2"
-
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 
@@ -32,7 +30,7 @@ type held struct {
 	// always one of these.
 	folded mark
 	marks  []mark
-	// cuts are those that wait for their snapshot.
+	// cuts are those that wait for a fold.
 	cuts []*cut
 	// charged is this engine's part of the store's load, apart from the pages of the log.
 	charged heldUsage
@@ -162,9 +160,9 @@ func (h *held) release(m mark) {
 	h.marks = slices.DeleteFunc(h.marks, func(x mark) bool { return x.commit <= m.commit })
 	h.cuts = slices.DeleteFunc(h.cuts, func(c *cut) bool {
 		if c.commit <= m.commit {
-			c.snapshot = h.store.db.NewSnapshot()
+			c.pin(h.store.db)
 		}
-		return c.snapshot != nil
+		return c.commit <= m.commit
 	})
 	versions := h.versions.dropBefore(m.versions, m.bytes)
 	pages := h.log.dropBefore(&h.store.spill, m.bytes)
@@ -192,44 +190,4 @@ func (h *held) discard() {
 	all.versions, all.bytes = h.versions.end, h.log.end
 	h.mu.RUnlock()
 	h.release(all)
-}
-
-// cut keeps the unversioned records of one commit readable. Until Pebble has that commit, no fold goes past it.
-// From then on, a snapshot of Pebble has them.
-type cut struct {
-	mark
-	snapshot *pebble.Snapshot // guarded by held.mu
-}
-
-// openCut returns a cut at the last commit. The caller must close it.
-func (h *held) openCut() *cut {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	c := &cut{mark: h.last()}
-	if len(h.marks) == 0 {
-		c.snapshot = h.store.db.NewSnapshot()
-	} else {
-		h.cuts = append(h.cuts, c)
-	}
-	return c
-}
-
-// iterate opens an iterator over Pebble that has no commit after the cut.
-func (h *held) iterate(c *cut, opts *pebble.IterOptions) (*pebble.Iterator, error) {
-	h.mu.RLock() // The fold after the cut can't begin before the snapshot is taken, which needs the lock.
-	defer h.mu.RUnlock()
-	if c.snapshot != nil {
-		return c.snapshot.NewIter(opts)
-	}
-	return h.store.db.NewIter(opts)
-}
-
-func (h *held) closeCut(c *cut) error {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.cuts = slices.DeleteFunc(h.cuts, func(x *cut) bool { return x == c })
-	if c.snapshot == nil {
-		return nil
-	}
-	return c.snapshot.Close()
 }

@@ -12,8 +12,8 @@ import (
 // spillPrefix and a number name a spill file.
 const spillPrefix = "HELD-"
 
-// maxPageBytes is the size of a page, unless memory is scarce.
-const maxPageBytes = 32 << 10
+// minPageBytes is the size of a page where memory is scarcest. Each busy engine has one in memory.
+const minPageBytes = 4 << 10
 
 // spill provides the pages of the engines' logs, and moves full ones to temporary files. Those are never flushed,
 // because the Raft log has the same writes. Most are deleted before the operating system writes them to disk.

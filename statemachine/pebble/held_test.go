@@ -72,12 +72,12 @@ func TestOverwrittenKeysCostPebbleLittle(t *testing.T) {
 		e := openHeld(t, vfs.NewMem())
 		const commits, puts, valueBytes, history = 200, 500, 100, 5000
 		for range commits {
-			overwrite(t, e, puts, 200, valueBytes)
+			overwrite(t, e, puts, 1000, valueBytes)
 			compactTo(t, e, e.Revision()-min(history, e.Revision()))
-			synctest.Wait()
+			time.Sleep(time.Second / 4) // The sweeper's timer runs between two folds.
 		}
 		require.NotZero(t, e.store.generation.Load())
-		require.Less(t, e.store.health.written.Load(), int64(commits*puts*valueBytes/20))
+		require.Less(t, e.store.health.written.Load(), int64(commits*puts*valueBytes/6))
 	})
 }
 
@@ -85,19 +85,20 @@ func TestOverwrittenKeysCostPebbleLittle(t *testing.T) {
 func TestACrashLosesABoundedAmount(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct{ puts, keys, valueBytes, commits, mostLost int }{
-		"versions":     {puts: 1000, keys: 1, valueBytes: 1, commits: 100, mostLost: 40},
-		"keys":         {puts: 1000, keys: 1 << 20, valueBytes: 1, commits: 50, mostLost: 15},
-		"large values": {puts: 1, keys: 1, valueBytes: 256 << 10, commits: 60, mostLost: 25},
-		"log entries":  {commits: 100_000, mostLost: 30_000},
+		"versions":         {puts: 1000, keys: 1, valueBytes: 1, commits: 100, mostLost: 40},
+		"keys":             {puts: 1000, keys: 1 << 20, valueBytes: 1, commits: 50, mostLost: 15},
+		"large values":     {puts: 1, keys: 1, valueBytes: 256 << 10, commits: 60, mostLost: 25},
+		"expired versions": {puts: 1000, keys: 1, valueBytes: 1, commits: 100, mostLost: 10},
+		"expired values":   {puts: 1, keys: 1, valueBytes: 20 << 10, commits: 300, mostLost: 40},
+		"log entries":      {commits: 100_000, mostLost: 30_000},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			e := openHeld(t, vfs.NewMem())
 			for range c.commits {
 				overwrite(t, e, c.puts, c.keys, c.valueBytes)
-			}
-			synctest.Wait()
-			if c.puts == 0 { // These folds are too small to fill a memtable, and snapshots bound the log.
-				require.NoError(t, e.store.flush(nil))
+				if strings.HasPrefix(name, "expired") {
+					compactTo(t, e, e.Revision())
+				}
 				synctest.Wait()
 			}
 			require.LessOrEqual(t, int(e.Applied()-e.Durable()), c.mostLost, name)

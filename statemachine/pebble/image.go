@@ -19,7 +19,8 @@ const cursorBytes = 8 << 20
 
 // Image returns a consistent snapshot as of the last committed batch. The snapshot's Next may be
 // called on another goroutine while batches are committed. History that is compacted while the
-// snapshot is open is not removed until the snapshot is closed.
+// snapshot is open is not removed until the snapshot is closed. The first Next passes the held commits to
+// Pebble. It fails with ErrNoSpace if the disk is full and they don't fit in memory.
 func (e *Engine) Image() (statemachine.Image, error) {
 	e.writer.Lock()
 	defer e.writer.Unlock()
@@ -36,7 +37,7 @@ func (e *Engine) Image() (statemachine.Image, error) {
 		return nil, err
 	}
 	if e.hasAttributes.Load() {
-		c.attributes = e.held.openCut()
+		c.attributes = e.held.openCut(true)
 	}
 	at := c.state
 	return image.New(image.Header{Applied: at.applied, Revision: at.revision, Compacted: at.compacted}, c), nil
@@ -90,7 +91,7 @@ func (c *cursor) awaitFold() error {
 		return err
 	}
 	defer s.leave()
-	if err := c.engine.foldUpTo(c.commit, s.health.closing); err != nil {
+	if err := c.engine.foldUpTo(c.commit, s.health.stopping); err != nil {
 		return err
 	}
 	raise(&c.engine.checkpoints.covered, c.commit)

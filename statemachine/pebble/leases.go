@@ -97,7 +97,7 @@ func (e *Engine) leaseKeys(lease uint64, from []byte, fn func(key []byte) bool) 
 	if next := lease + 1; next != 0 {
 		left.to = appendLeaseKey(nil, next, nil)
 	}
-	c := e.held.openCut()
+	c := e.held.openCut(false)
 	var held []heldKey
 	var err error
 	for more := true; more && left.from != nil && err == nil; {

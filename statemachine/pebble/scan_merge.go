@@ -125,6 +125,9 @@ func (s *scan) nextVersion() (ev statemachine.Event, ok bool, err error) {
 	next := s.held[0]
 	s.held = s.held[1:]
 	s.heldSteps++
+	if next.flags.deleted() {
+		s.heldSteps++ // A fold may turn it into two records.
+	}
 	if (len(s.heldBuffer)-len(s.held))%prefetchKeys == 0 {
 		s.prefetch()
 	}

@@ -43,10 +43,10 @@ type space struct {
 	lost uint64
 }
 
-// noteSweep counts the records that a sweep has deleted, and those that were added before it.
-func (s *space) noteSweep(added, deleted uint64) {
+// noteFold counts the records that a fold has added and deleted.
+func (s *space) noteFold(added, deleted uint64) {
 	s.deleted += deleted
-	s.lost = s.lost - min(s.lost, added) + deleted
+	s.lost = max(s.lost+deleted, added) - added
 }
 
 // Size estimates the uncompressed size of the engine's records, including compacted history that is
@@ -54,20 +54,19 @@ func (s *space) noteSweep(added, deleted uint64) {
 // measured in the background. It is also false while the cleanup of compacted history is
 // unfinished. Size is safe for concurrent use.
 func (e *Engine) Size() (bytes uint64, settled bool) {
+	folded, last := e.held.extent()
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	return e.size(), e.space.measured && e.swept.revision >= e.state.compacted && !e.needsSettling()
+	bytes = e.storedSize() + last.bytes - folded.bytes
+	return bytes, e.space.measured && e.swept.revision >= e.state.compacted && !e.needsSettling()
 }
 
-// size is the first result of Size. REQUIRES: mu.
-func (e *Engine) size() uint64 {
-	folded, last := e.held.extent()
-	return e.space.tables.bytes + uint64(e.unmeasured.Load()) + last.bytes - folded.bytes
-}
+// storedSize is the part of Size that Pebble has. REQUIRES: mu.
+func (e *Engine) storedSize() uint64 { return e.space.tables.bytes + uint64(e.unmeasured.Load()) }
 
 // needsSettling reports whether enough was deleted to be worth a flush. REQUIRES: mu.
 func (e *Engine) needsSettling() bool {
-	return e.space.deleted > e.space.tables.records/flushShare && e.size() >= uint64(e.store.memTableBytes)
+	return e.space.deleted > e.space.tables.records/flushShare && e.storedSize() >= uint64(e.store.memTableBytes)
 }
 
 // measureIfOutdated measures the tables if that was never done, or if much was written since.
@@ -104,7 +103,7 @@ func (e *Engine) measure() (usage tableUsage, err error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if !e.space.measured { // An earlier process may have ended before it settled the engine.
-		e.space.noteSweep(0, usage.deletes)
+		e.space.noteFold(0, usage.deletes)
 	}
 	e.space.tables, e.space.measured = usage, true
 	e.unmeasured.Add(-flushed)
@@ -122,7 +121,7 @@ func (e *Engine) settleIfPaused() error {
 	if !due {
 		return nil
 	}
-	if err := e.Flush(); err != nil {
+	if err := e.flushStored(); err != nil {
 		return err
 	}
 	usage, err := e.measure()

@@ -106,29 +106,30 @@ func TestAnIdleStoreReturnsTheSpaceOfDeletedKeys(t *testing.T) {
 	})
 }
 
-func TestAFewDeletesCauseNoCompaction(t *testing.T) {
-	t.Parallel()
+// requireNoCompaction requires that the sweeper settles the engine after some changes, and leaves its tables alone.
+func requireNoCompaction(t *testing.T, change func(*idleStore)) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newIdleStore(t)
-		_, err := s.measure()
-		require.NoError(t, err)
-		s.deleteKeys(idleKeys / 50)
+		require.NoError(t, s.store.Close())
+		s.sweeperOnly = true
+		s.open()
+		change(s)
 		time.Sleep(time.Hour)
 		_, settled := s.Size()
 		require.True(t, settled)
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		require.NotZero(t, s.space.lost, "compactTables has run")
+		require.Zero(t, s.store.db.Metrics().Compact.Count)
 	})
+}
+
+func TestAFewDeletesCauseNoCompaction(t *testing.T) {
+	t.Parallel()
+	requireNoCompaction(t, func(s *idleStore) { s.deleteKeys(idleKeys / 50) })
 }
 
 // Most records that are deleted here are small, and the large ones all stay.
 func TestSteadyUpdatesDoNotCompactAllTables(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		s := newIdleStore(t)
-		_, err := s.measure()
-		require.NoError(t, err)
+	requireNoCompaction(t, func(s *idleStore) {
 		for range 40 {
 			b := s.Begin()
 			b.Advance()
@@ -140,12 +141,6 @@ func TestSteadyUpdatesDoNotCompactAllTables(t *testing.T) {
 			compactTo(t, s.Engine, s.Revision())
 			synctest.Wait()
 		}
-		time.Sleep(3 * settleInterval)
-		_, settled := s.Size()
-		require.True(t, settled)
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		require.NotZero(t, s.space.lost, "compactTables has run")
 	})
 }
 

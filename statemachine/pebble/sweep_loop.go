@@ -140,7 +140,10 @@ func (s *Store) flushIdle() error {
 		return err
 	}
 	for _, e := range idle {
-		if folded, last := e.held.extent(); e.isClosed() && folded.commit == last.commit {
+		if s.retiredAt(e.at) != e { // First, because until then the engine may get another commit.
+			continue
+		}
+		if _, holds := e.held.firstCommit(); !holds {
 			s.discard(e)
 		}
 	}
