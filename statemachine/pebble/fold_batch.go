@@ -72,8 +72,14 @@ func (f *fold) build() error {
 	limit := int(f.engine.store.health.load.limits.batchBytes)
 	stored := min(f.floor, f.start.revision)
 	f.allocate(limit, f.swept.revision < stored)
-	// A delete is no larger than the record that it removes, so half of each batch keeps up with any writer.
-	if err := f.sweepStored(stored, limit/2); err != nil {
+	// A delete is no larger than the record that it removes, so half of each batch keeps up with any writer. The other
+	// half can't be less than one mark.
+	share := limit / 2
+	if len(f.marks) > 0 {
+		first := f.marks[0]
+		share = max(share, int(first.bytes-f.start.bytes+recordOverhead*(first.versions-f.start.versions)))
+	}
+	if err := f.sweepStored(stored, share); err != nil {
 		return err
 	}
 	// While Pebble has older versions of a key, leaving out the delete that hides them would bring them back.
@@ -122,7 +128,7 @@ func (f *fold) close() {
 // are replaced or deleted by the revision expired, and the unversioned records that are replaced at all.
 func (f *fold) chooseVersions(expired statemachine.Revision, limit int) {
 	size := f.batch.Len()
-	for len(f.marks) > 0 && size < limit && (f.end.commit < f.needed || f.end.revision < expired) {
+	for len(f.marks) > 0 && (size < limit || f.end == f.start) && (f.end.commit < f.needed || f.end.revision < expired) {
 		m := f.marks[0]
 		words := int(m.versions-f.start.versions+63) / 64
 		f.omitted = append(f.omitted, make([]uint64, words-len(f.omitted))...)

@@ -158,6 +158,24 @@ func TestExpiredDeletesReachPebbleInABusyStore(t *testing.T) {
 	})
 }
 
+// The sweep of the old versions takes several folds, and the first one also takes the delete.
+func TestADeleteIsKeptUntilPebblesHistoryIsSwept(t *testing.T) {
+	t.Parallel()
+	e := tinyCacheEngine(t, 1<<20)
+	fill(t, e, 5000, 3)
+	for range 2 {
+		changeKeys(t, e, 0, 1, true)
+	}
+	foldAll(t, e)
+	changeKeys(t, e, 0, 1, false)
+	compactTo(t, e, e.Revision())
+	foldAll(t, e)
+	swept, floor := e.floor()
+	require.Less(t, swept.revision, floor)
+	key, _ := firstKey(t, e, false)
+	require.NotEqual(t, string(numberedKey(0)), key)
+}
+
 func TestACheckpointLagsByOneCallAtMost(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -17,7 +17,7 @@ func TestBackgroundWorkPausesOnlyForCommitsThatDoNotNeedIt(t *testing.T) {
 	}{
 		"busy":                  {commits: 1, pause: pauseFactor * time.Millisecond},
 		"idle":                  {},
-		"commits may soon wait": {commits: 1, held: 3 << 18},
+		"commits may soon wait": {commits: 1, held: 1 << 20},
 		"reads miss the cache":  {commits: 1, searches: 2 * fewSearches},
 		"a flush is awaited":    {commits: 1, waiters: 1},
 		"L0 is deep":            {commits: 1, sublevels: 16},

@@ -109,13 +109,13 @@ func DefaultMemTable(total, smallest int64) int64 {
 
 // OfPebble returns the memory of a busy Pebble database with the given sizes.
 func OfPebble(cache, memTable int64) Amount {
-	// The buffers are the write buffer, its spare and its sorted copy. Each has the size of a memtable.
-	const buffers, memTables = 3, 4
-	engine := Amount{Heap: buffers * memTable, Outside: cache / 5 * 4}
+	// The held commits take at most as much as three memtables on the heap, with their garbage.
+	const held, memTables = 3, 4
+	engine := Amount{Heap: held * memTable, Outside: cache / 5 * 4}
 	return engine.plusPebble(cache/5 + memTables*memTable)
 }
 
-// OfPebbleData returns the memory of data that was just written to Pebble. It is in the write buffer and its spare,
+// OfPebbleData returns the memory of data that was just written to Pebble. It is held, and in the batch of a fold,
 // in the cache of values, and in a memtable and the block cache.
 func OfPebbleData(bytes int64) Amount {
 	return Amount{Heap: 2 * bytes, Outside: bytes}.plusPebble(2 * bytes)

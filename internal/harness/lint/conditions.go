@@ -17,7 +17,7 @@ var uncheckedConditions = []string{
 	"internal/harness/manualnet/network.go", "node/transport/network.go",
 	"raft/config.go", "raft/configuration.go", "raft/core.go", "raft/election.go", "raft/follower.go",
 	"raft/membership.go", "raft/replication.go", "raft/synced.go",
-	"statemachine/pebble/disk.go", "statemachine/pebble/errors.go", "statemachine/pebble/overlay.go",
+	"statemachine/pebble/disk.go", "statemachine/pebble/errors.go",
 }
 
 // Conditions finds conditions that are easy to misread, outside of tests: those that mix && and || without

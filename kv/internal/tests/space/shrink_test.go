@@ -112,7 +112,7 @@ func (c *shrinkCluster) requireReturned(node int) {
 
 func TestAnEmptiedStoreReturnsItsSpace(t *testing.T) {
 	t.Parallel()
-	// Pebble leaves less than one write buffer alone.
+	// Pebble leaves less than one memtable alone.
 	for engine, valueBytes := range map[kv.EngineKind]int{kv.BTree: shrinkValue, kv.Pebble: 30_000} {
 		t.Run(string(engine), func(t *testing.T) {
 			t.Parallel()
