@@ -66,10 +66,9 @@ func (e *Engine) flushForCheckpoint() error {
 	s := e.store
 	defer s.leave()
 	folded, last := e.held.extent()
-	needed := e.checkpoints.asked.Swap(last.commit)
-	isSmall := last.bytes-folded.bytes < uint64(s.memTableBytes)
-	if isSmall || max(folded.commit, needed) <= e.checkpoints.covered.Load() {
-		needed = last.commit
+	needed := max(e.checkpoints.asked.Swap(last.commit), e.checkpoints.covered.Load()+1)
+	if last.bytes-folded.bytes < uint64(s.memTableBytes) {
+		needed = last.commit // Little is gained by leaving so few out.
 	}
 	if err := e.foldUpTo(needed, s.health.closing); err != nil {
 		return err

@@ -190,16 +190,19 @@ func TestACheckpointLagsByOneCallAtMost(t *testing.T) {
 			require.NoError(t, err)
 			return applied
 		}
-		overwrite(t, e, 1000, 10, 1000)
-		require.Equal(t, e.Applied(), checkpoint(), "a checkpoint that gains nothing would be useless")
-		overwrite(t, e, 1000, 10, 1000)
-		foldAll(t, e)
-		overwrite(t, e, 1000, 10, 1000)
-		require.EqualValues(t, 2, checkpoint())
-		overwrite(t, e, 1000, 10, 1000)
+		write := func(commits int) {
+			for range commits {
+				overwrite(t, e, 300, 10, 1000)
+			}
+		}
+		write(3)
+		require.EqualValues(t, 1, checkpoint(), "a checkpoint that gains nothing would be useless")
+		write(3)
 		require.EqualValues(t, 3, checkpoint())
 		require.EqualValues(t, 3, e.Durable())
-		require.EqualValues(t, 4, checkpoint())
+		require.EqualValues(t, 6, checkpoint())
+		write(3)
+		require.EqualValues(t, 7, checkpoint())
 	})
 }
 
