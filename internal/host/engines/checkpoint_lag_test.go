@@ -61,9 +61,6 @@ func (c *checkpointCluster) overwriteUntilAhead() kv.Revision {
 		require.NoError(c.t, err)
 		if i >= keptRevisions && i%4 == 0 {
 			bound = max(bound, revision-keptRevisions)
-			if i%52 == 0 { // The engine then writes to Pebble, so the next checkpoint is new without a flush.
-				bound = revision
-			}
 			require.NoError(c.t, s.Compact(ctx, bound))
 			compactions = append(compactions, s.Group().Applied())
 			bounds = append(bounds, bound)

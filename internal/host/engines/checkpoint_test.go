@@ -85,6 +85,9 @@ func withCheckpoints(t *testing.T, configure func(*kv.Options), test func(*testi
 		hosttest.Put(t, c.stores[0], "first")
 		c.lead(0)
 		c.fill(14)
+		if c.stores[0].Group().Ledger().BaseID().Index == 0 { // A checkpoint may lag by one interval.
+			c.fill(14)
+		}
 		require.NotZero(t, c.stores[0].Group().Ledger().BaseID().Index)
 		test(t, c)
 	})
