@@ -111,7 +111,6 @@ func (pr *proposer) noteAck(from raft.NodeID, last raft.Index) {
 // propose proposes one batch and appends it to the tail. REQUIRES: the core has no output.
 func (pr *proposer) propose(batch []*request.Pending) {
 	pr.entries = pr.entries[:0]
-	propose := pr.core.ProposeAsync
 	pr.holdUntil = 0 // callers that don't wait for a quorum are back before the commit
 	for _, p := range batch {
 		pr.entries = p.AppendEntries(pr.entries)
@@ -121,11 +120,15 @@ func (pr *proposer) propose(batch []*request.Pending) {
 			pr.forwarders[from] = raft.Index(pr.forwardedTo)
 		}
 		if p.Ack != model.AckLeader {
-			propose, pr.holdUntil = pr.core.Propose, pr.r.Node.syncer.Turns.Load()+holdTurns
+			pr.holdUntil = pr.r.Node.syncer.Turns.Load()+holdTurns
 		}
 	}
+	propose := (*raft.Core).ProposeAsync
+	if pr.awaitsQuorum() {
+		propose = (*raft.Core).Propose
+	}
 	defer clear(pr.entries) // An idle group would keep the bodies in memory.
-	if err := propose(pr.entries); err != nil {
+	if err := propose(pr.core, pr.entries); err != nil {
 		if errors.Is(err, raft.ErrNoSpace) {
 			pr.refuse(batch, errOthersFull)
 			return
