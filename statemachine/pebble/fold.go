@@ -103,8 +103,8 @@ func (e *Engine) write(batch *pebble.Batch) error {
 }
 
 // foldUpTo passes the commits up to one to Pebble. If Pebble has too much to flush, it waits for that as
-// Store.flush does. On a full disk it goes on if little is held, so that a snapshot can still be read. Commits wait
-// then, so that only moves what is in memory anyway. The caller is between Store.enter and leave.
+// Store.flush does. On a full disk it goes on if the store holds little, so that a snapshot can still be read.
+// Commits wait then, so this can't repeat. The caller is between Store.enter and leave.
 func (e *Engine) foldUpTo(commit uint64, stop <-chan struct{}) error {
 	h := e.store.health
 	h.waiters.Add(1)
@@ -112,13 +112,12 @@ func (e *Engine) foldUpTo(commit uint64, stop <-chan struct{}) error {
 	_, last := e.held.extent()
 	commit = min(commit, last.commit)
 	for {
-		folded, _ := e.held.extent()
-		if folded.commit >= commit {
+		if folded, _ := e.held.extent(); folded.commit >= commit {
 			return h.err()
 		}
 		if h.awaitsFlush() {
 			err := e.store.flush(stop)
-			isSmall := last.bytes-folded.bytes <= 2*uint64(h.load.limits.pageBytes)
+			isSmall := h.load.pageBytes.Load()+h.load.fileBytes.Load() <= 2*h.load.limits.pageBytes
 			if err != nil && !(isSmall && errors.Is(err, ErrNoSpace)) {
 				return err
 			}

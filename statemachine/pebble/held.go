@@ -87,7 +87,9 @@ type keyHint struct {
 }
 
 // add appends a version with its encoded record, and returns the number of its key. Only the writer calls it.
-func (h *held) add(key []byte, hint keyHint, rev statemachine.Revision, flags heldFlags, record []byte) (uint32, error) {
+func (h *held) add(
+	key []byte, hint keyHint, rev statemachine.Revision, flags heldFlags, record []byte,
+) (uint32, error) {
 	h.mu.Lock()
 	start := h.log.end
 	if start-h.folded.bytes+uint64(len(record)) > maxHeldBytes {

@@ -171,7 +171,8 @@ func TestReadsAgreeWithAModelWhileFoldsOvertakeThem(t *testing.T) {
 		require.NoError(t, s.Close())
 		require.NotZero(t, s.spill.created, "some versions were read from files")
 		load := &s.health.load
-		for _, used := range []*atomic.Int64{&load.versions, &load.entries, &load.keyBytes, &load.pageBytes, &load.fileBytes} {
+		parts := []*atomic.Int64{&load.versions, &load.entries, &load.keyBytes, &load.pageBytes, &load.fileBytes}
+		for _, used := range parts {
 			require.Zero(t, used.Load())
 		}
 	}
