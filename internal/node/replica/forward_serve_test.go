@@ -4,6 +4,7 @@ import (
 	"errors"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -59,4 +60,26 @@ func TestAForwarderThatAcknowledgesLastLearnsTheCommitAtOnce(t *testing.T) {
 	tellsCommit := func(m raft.Message) bool { return m.Commit == last.Index }
 	require.True(t, slices.ContainsFunc(s.sent, tellsCommit))
 	require.Empty(t, h.r.driver.proposer.forwarders)
+}
+
+func TestAForwarderLearnsTheCommitWhileProposalsGather(t *testing.T) {
+	t.Parallel()
+	h := newHandNode(t, 3, nodetest.Log())
+	h.wire.RoundTrips = map[raft.NodeID]time.Duration{"n2": time.Microsecond, "n3": time.Microsecond}
+	h.lead()
+	h.ackedBy("n3")
+	for number := range uint64(3) {
+		head := callHead{kind: callPropose, group: 1, fingerprint: h.r.fingerprint, number: number + 1}
+		h.receiver.Receive("n2", transport.Bulk, transport.KindCall, head.append(nil), []byte("forwarded"))
+	}
+	h.settle()
+	h.submit("later")
+
+	last := h.r.Ledger.Last()
+	h.say(raft.Message{Type: raft.MsgAppendResp, From: "n2", Term: last.Term, Last: last})
+	require.Zero(t, h.runOwner())
+	s := &recorder{}
+	h.Links.Transport = s
+	h.loopNamed("control-n2").Turn()
+	require.True(t, slices.ContainsFunc(s.sent, func(m raft.Message) bool { return m.Commit == last.Index }))
 }

@@ -120,7 +120,7 @@ func (pr *proposer) propose(batch []*request.Pending) {
 			pr.forwarders[from] = raft.Index(pr.forwardedTo)
 		}
 		if p.Ack != model.AckLeader {
-			pr.holdUntil = pr.r.Node.syncer.Turns.Load()+holdTurns
+			pr.holdUntil = pr.r.Node.syncer.Turns.Load() + holdTurns
 		}
 	}
 	propose := (*raft.Core).ProposeAsync

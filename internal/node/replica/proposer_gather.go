@@ -25,10 +25,11 @@ func (pr *proposer) awaitsLargerBatch(now raft.Monotonic) bool {
 }
 
 // gathers keeps callers together. The queued proposals wait while more entries than they are in flight, and then until
-// the callers that were answered have woken up, because most of them write again at once. A lone writer never waits.
+// the callers that were answered have woken up, because most of them write again at once. A lone writer
+// waits only behind entries that it has not waited for.
 //
-// The Raft loop is woken by the push that completes the batch, by the last caller that wakes up, and after a tick.
-// The wait ends then, so that a blocked applier or a lost quorum keeps no proposal out of the log.
+// The Raft loop is woken by the push that completes the batch, by the last caller that wakes up, and within two
+// ticks. The wait ends then, so that a blocked applier or a lost quorum keeps no proposal out of the log.
 func (pr *proposer) gathers(now raft.Monotonic) bool {
 	if pr.gatherUntil != 0 && now >= pr.gatherUntil {
 		return false

@@ -79,7 +79,9 @@ func (s *applyState) maybeSnapshot() {
 	s.snapshots.wanted.Store(false)
 	if err == nil {
 		mayCheckpoint := due && s.mayCheckpoint(base, wanted)
-		if wanted && mayCheckpoint { // It stands in for a full snapshot, which would include this entry.
+		// It stands in for a full snapshot, which would include this entry. If it is itself the second checkpoint
+		// for an earlier entry, asking for another would never end.
+		if wanted && mayCheckpoint && !s.r.dueEarly() {
 			s.snapshots.dueAt.Raise(applied)
 		}
 		err = s.beginSnapshot(base, mayCheckpoint)

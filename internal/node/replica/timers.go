@@ -44,9 +44,9 @@ func (d *driver) runTimers(now raft.Monotonic) {
 }
 
 // announceCommit tells the followers the commit index in this turn, and not at the next tick, if one of
-// them waits to apply an entry that it has forwarded.
+// them waits to apply an entry that it has forwarded. It follows the turn's append, which would have told them.
 func (d *driver) announceCommit() {
-	if !d.leading || d.proposer.forwardedTo < max(1, d.progress.commit.Load()) || !d.r.proposals.Empty() {
+	if !d.leading || d.proposer.forwardedTo < max(1, d.progress.commit.Load()) {
 		return
 	}
 	if now := d.r.Node.Opts.Clock.Monotonic(); now >= d.core.Deadline() {
@@ -68,7 +68,7 @@ func (d *driver) nextReplicaTimer() raft.Monotonic {
 // turnForTimer is turn for a replica whose timer is due. A quiet store with a lease has its Maintainer called
 // several times a second. That needs no whole turn, because a Maintainer's entry requests one.
 func (d *driver) turnForTimer(now raft.Monotonic) (more bool) {
-	if !d.r.status.quiet.Load() || d.r.Failed() || d.r.life.loading.Load() {
+	if !d.r.status.quiet.Load() || d.r.Failed() || d.r.life.loading.Load() || !d.r.proposals.Empty() {
 		return d.turn()
 	}
 	others := d.nextReplicaTimer()
@@ -131,6 +131,9 @@ func (o *raftLoop) checkIdleLogs() {
 // mayIdle reports whether the replica has no timers until something happens: its group is quiet,
 // its durable mark is current, and its state machine needs nothing.
 func (d *driver) mayIdle() bool {
+	if !d.r.Failed() && !d.r.proposals.Empty() { // They may be gathering.
+		return false
+	}
 	return d.r.Failed() || (d.r.status.quiet.Load() && d.writer.markCurrent && len(d.writer.unsynced) == 0 &&
 		!d.retention.retry && !d.retention.delayed && d.retention.moves.due() == raft.Forever &&
 		!d.r.voterAcks.Any.Load() && d.maintenance.due() == raft.Forever && d.lostLeaders.due() == raft.Forever)

@@ -91,7 +91,7 @@ func (t *Table) registersAlike(tx *txn.Tx) bool {
 	case attempt.ReadOnly, tx.Err() != nil:
 		return false
 	case len(t.schema.Migrations()) > 0:
-		return false // Whether one is due also depends on the rows.
+		return false // Whether one is due also depends on the rows, and a row may be unconvertible.
 	default:
 		return !attempt.Buffer.Wrote(t.schema.CatalogKey) // Any put may write it, and so may its callbacks.
 	}
