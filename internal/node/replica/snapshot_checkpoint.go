@@ -79,9 +79,13 @@ func (s *applyState) mayCheckpoint(base raft.Base, wanted bool) bool {
 	if s.snapshots.failed.Load() { // A disk without space for a full snapshot must still trim its log.
 		return true
 	}
-	until := s.snapshots.peerWaitsUntil.Load()
-	peerWaits := until != 0 && int64(r.Node.Opts.Clock.Monotonic()) < until
-	return !wanted && !peerWaits && s.snapshots.exports.Load() == 0
+	return !wanted && !s.snapshots.peerWaits() && s.snapshots.exports.Load() == 0
+}
+
+// peerWaits reports whether a peer has recently asked for a full snapshot.
+func (s *snapshotState) peerWaits() bool {
+	until := s.peerWaitsUntil.Load()
+	return until != 0 && int64(s.clock.Monotonic()) < until
 }
 
 // checkpoint tries to complete a snapshot as a checkpoint, which may end at an earlier or a later entry.

@@ -165,6 +165,18 @@ func TestWhoWaitsForAnEntryGetsASecondCheckpointAtOnce(t *testing.T) {
 	}
 }
 
+func TestAPeerThatWaitsInVainCausesNoSecondCheckpoint(t *testing.T) {
+	h, machine := newLaggingFollower(t, everyTenEntries())
+	h.applyKinds(raft.KindData, raft.KindData, raft.KindData)
+	before := machine.checkpoints
+	h.r.snapshots.failed.Store(true)
+	h.r.snapshots.dueAt.Raise(uint64(h.r.snapshots.newest().index + 1))
+	h.snapshots.wantForPeer(h.r, "n3")
+	h.settle()
+	require.Equal(t, before+1, machine.checkpoints)
+	require.Less(t, h.r.snapshots.dueAt.Load(), uint64(machine.applied))
+}
+
 func TestAFailedCheckpointDoesNotPostponeTheNext(t *testing.T) {
 	h, machine := newLaggingFollower(t, everyTenEntries())
 	first := h.r.snapshots.newest()

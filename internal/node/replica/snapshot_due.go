@@ -79,9 +79,10 @@ func (s *applyState) maybeSnapshot() {
 	s.snapshots.wanted.Store(false)
 	if err == nil {
 		mayCheckpoint := due && s.mayCheckpoint(base, wanted)
-		// It stands in for a full snapshot, which would include this entry. If it is itself the second checkpoint
-		// for an earlier entry, asking for another would never end.
-		if wanted && mayCheckpoint && !s.r.dueEarly() {
+		// It stands in for a full snapshot, which would include this entry. A peer has no use for it, and would cause
+		// another each time it asks.
+		onlyForPeer := s.snapshots.peerWaits() && s.snapshots.exports.Load() == 0
+		if wanted && mayCheckpoint && !onlyForPeer {
 			s.snapshots.dueAt.Raise(applied)
 		}
 		err = s.beginSnapshot(base, mayCheckpoint)
