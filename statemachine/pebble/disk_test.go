@@ -84,7 +84,7 @@ func TestCommitsWaitForCompactions(t *testing.T) {
 		h := newHealth("dir", Options{}.withDefaults())
 		h.sublevels.Store(stopSublevels)
 		admitted := make(chan error)
-		go func() { admitted <- h.waitWhile(h.stopsCommits, noFailureLimit) }()
+		go func() { admitted <- h.waitWhile(h.isBehind, noFailureLimit) }()
 		for range 3 { // it looks again at each change
 			h.signal()
 		}

@@ -23,7 +23,7 @@ import (
 type health struct {
 	dir    string
 	logger *slog.Logger
-	// stopBytes is where folds begin to wait, and stopSublevels where commits do too.
+	// stopBytes is where folds begin to wait, and so is stopSublevels.
 	stopBytes     int64
 	stopSublevels atomic.Int64
 	retry         time.Duration
@@ -229,16 +229,15 @@ func (h *health) awaitsFlush() bool {
 	return h.written.Load()-flushed >= h.stopBytes || flushed < h.awaited.Load()
 }
 
-// isTooDeep reports whether L0 has too many sublevels.
-func (h *health) isTooDeep() bool { return h.sublevels.Load() >= h.stopSublevels.Load() }
-
 // isBehind reports whether folds have to wait for flushes or compactions.
-func (h *health) isBehind() bool { return h.awaitsFlush() || h.isTooDeep() }
+func (h *health) isBehind() bool {
+	return h.awaitsFlush() || h.sublevels.Load() >= h.stopSublevels.Load()
+}
 
 // stopsCommits reports whether commits have to wait. Pebble's state counts too, because foldUpTo makes room for them
 // without waiting for compactions, and even on a full disk.
 func (h *health) stopsCommits() bool {
-	return h.load.reaches(loadFull) || h.isTooDeep() || (h.failing.Load() && h.awaitsFlush())
+	return h.load.reaches(loadFull) || h.sublevels.Load() > h.stopSublevels.Load() || (h.failing.Load() && h.awaitsFlush())
 }
 
 // noFailureLimit is a count of out-of-space failures that is never reached; see waitWhile.

@@ -10,9 +10,9 @@ const spillFiles = 10
 
 // heldLimits bound what the engines of a store hold together. Commits wait once one is reached.
 type heldLimits struct {
-	// versions limits the versions, and separately the log entries, because the replay of each takes time.
+	// versions limits the memory of the versions, and the time for the replay; see heldLoad.replay.
 	versions int64
-	// keyBytes limits heldKeys. It bounds the replay too, which may have to search Pebble for each key.
+	// keyBytes limits heldKeys.
 	keyBytes int64
 	// pageBytes and fileBytes limit the logs in memory and in spill files.
 	pageBytes, fileBytes int64
@@ -57,14 +57,21 @@ func (l *heldLoad) change(from, to heldUsage) {
 // reaches reports whether any part of the load is at a level, and a fold can lower it. Without a commit to fold, the
 // load is that of open batches, which would wait for ever.
 func (l *heldLoad) reaches(level int64) bool {
-	reaches := func(used *atomic.Int64, limit int64) bool { return used.Load()*loadFull >= limit*level }
+	reaches := func(used, limit int64) bool { return used*loadFull >= limit*level }
 	switch {
 	case l.engines.Load() == 0:
 		return false
-	case reaches(&l.versions, l.limits.versions), reaches(&l.entries, l.limits.versions):
-		return true
-	case reaches(&l.keyBytes, l.limits.keyBytes):
+	case reaches(l.replay(), l.limits.versions), reaches(l.keyBytes.Load(), l.limits.keyBytes):
 		return true
 	}
-	return reaches(&l.pageBytes, l.limits.pageBytes) || reaches(&l.fileBytes, l.limits.fileBytes)
+	return reaches(l.pageBytes.Load(), l.limits.pageBytes) || reaches(l.fileBytes.Load(), l.limits.fileBytes)
+}
+
+// keyBytesPerVersion is how many bytes of heldKeys take as long to replay as one version. The replay may have to
+// search Pebble for each key.
+const keyBytesPerVersion = 20
+
+// replay estimates the work of a replay, in versions.
+func (l *heldLoad) replay() int64 {
+	return max(l.versions.Load(), l.entries.Load()) + l.keyBytes.Load()/keyBytesPerVersion
 }

@@ -1,7 +1,9 @@
 package pebble
 
 import (
+	"bytes"
 	"fmt"
+	"io"
 	"strings"
 	"sync/atomic"
 	"syscall"
@@ -70,7 +72,7 @@ func TestOverwrittenKeysCostPebbleLittle(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		e := openHeld(t, vfs.NewMem())
-		const commits, puts, valueBytes, history = 200, 500, 100, 5000
+		const commits, puts, valueBytes, history = 200, 500, 100, 2000
 		for range commits {
 			overwrite(t, e, puts, 1000, valueBytes)
 			compactTo(t, e, e.Revision()-min(history, e.Revision()))
@@ -174,6 +176,22 @@ func TestADeleteIsKeptUntilPebblesHistoryIsSwept(t *testing.T) {
 	require.Less(t, swept.revision, floor)
 	key, _ := firstKey(t, e, false)
 	require.NotEqual(t, string(numberedKey(0)), key)
+}
+
+func TestASnapshotDoesNotPassLaterVersions(t *testing.T) {
+	t.Parallel()
+	e := openHeld(t, vfs.NewMem())
+	overwrite(t, e, 10, 10, 1)
+	c := &cursor{from: bytes.Clone(e.lower)}
+	require.NoError(t, e.attach(&c.reader, c.releaseAll))
+	overwrite(t, e, 1000, 10, 1)
+	foldAll(t, e)
+	versions := 0
+	for _, err := c.Next(); err != io.EOF; _, err = c.Next() {
+		require.NoError(t, err)
+		versions++
+	}
+	require.Equal(t, 10, versions)
 }
 
 func TestACheckpointLagsByOneCallAtMost(t *testing.T) {

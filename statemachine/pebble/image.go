@@ -114,7 +114,8 @@ func (c *cursor) check(err error) error {
 func (c *cursor) next() (statemachine.Event, error) {
 	if c.inKey {
 		if c.iter.Prev() {
-			if prefix, _ := splitVersionKey(c.iter.Key()); bytes.Equal(prefix, c.prefix) {
+			// Passing the versions after the snapshot would make it ever slower while keys are overwritten.
+			if prefix, mod := splitVersionKey(c.iter.Key()); bytes.Equal(prefix, c.prefix) && mod <= c.state.revision {
 				return c.version()
 			}
 		}

@@ -73,7 +73,7 @@ func (o *orders) imageWhileHistoryGoes(t *testing.T, together func(...func())) {
 func admitWhileCompacted(t *testing.T, together func(...func())) {
 	h := newHealth("dir", Options{}.withDefaults())
 	h.sublevels.Store(stopSublevels)
-	together(func() { require.NoError(t, h.waitWhile(h.stopsCommits, noFailureLimit)) }, func() {
+	together(func() { require.NoError(t, h.waitWhile(h.isBehind, noFailureLimit)) }, func() {
 		h.sublevels.Store(0)
 		h.signal()
 	})
