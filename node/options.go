@@ -250,8 +250,8 @@ type GroupOptions struct {
 	InflightBytes uint64
 	// UnappliedBytes limits the total size of the entries that are appended but not yet applied.
 	// Above the limit, new writes wait until the backlog is within the limit again, or until no entry
-	// is ready to be applied. The setting applies only to stores and your own state machines. Default
-	// 64 MiB.
+	// is ready to be applied. Entries that are replayed after a restart don't count. The setting applies
+	// only to stores and your own state machines. Default 64 MiB.
 	UnappliedBytes uint64
 	// UnsyncedBytes limits the size of the entries that are appended but not yet flushed. Default
 	// 64 MiB.

@@ -3,6 +3,7 @@ package replica
 import (
 	"cmp"
 	"errors"
+	"math"
 	"slices"
 
 	"github.com/ledgerkv/ledgerkv/internal/node/config"
@@ -99,7 +100,7 @@ func (w *logWriter) behind() bool {
 	}
 	return w.opts.Factory != nil && w.r.snapshots.lostState.Load() == nil &&
 		w.progress.applied.Load() < w.progress.applyLimit.Load() &&
-		uint64(w.ledger.End())-w.progress.appliedEnd.Load() > w.opts.UnappliedBytes
+		uint64(w.ledger.End()) > w.r.replay.backlogStart()+min(w.opts.UnappliedBytes, math.MaxInt64)
 }
 
 // hasSpaceFor reports whether records fit on the device. On a full device only prepared space is

@@ -47,8 +47,20 @@ type replay struct {
 	target atomic.Uint64
 	// committed is the index from the applied file, or 0. It is fixed once the replica is open.
 	committed raft.Index
+	// end is where the log ended when the replica was opened.
+	end uint64
 	// caughtUp is set for good once Replica.hasCaughtUp is true. Any goroutine.
 	caughtUp atomic.Bool
+}
+
+// backlogStart returns the position from which entries count as waiting for the applier. Those of the replay don't:
+// the replica would refuse a new leader's first entry until the replay is over, and that leader would step down.
+func (p *replay) backlogStart() uint64 {
+	start := p.progress.appliedEnd.Load()
+	if p.progress.applied.Load() < p.target.Load() {
+		return max(start, p.end)
+	}
+	return start
 }
 
 // limit records that earlier runs have applied nothing above index. Any goroutine.
@@ -132,6 +144,7 @@ func (p *replay) encodeApplied(applied raft.Index) []byte {
 // is being opened.
 func (p *replay) begin(hasMachine bool) {
 	last := p.ledger.Last().Index
+	p.end = uint64(p.ledger.End())
 	if hasMachine { // A plain log has no state that could go back.
 		p.target.Store(uint64(last))
 	}

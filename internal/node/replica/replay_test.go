@@ -54,6 +54,17 @@ func TestReplayAfterACleanStopNeedsNoLeader(t *testing.T) {
 	require.EqualValues(t, 3, h.r.progress.applied.Load(), "the tail is not known to be committed")
 }
 
+func TestTheEntriesOfAReplayAreNoBacklog(t *testing.T) {
+	h := followerWithTail(t)
+	h.restartCleanly()
+	w := &h.r.driver.writer
+	w.opts.UnappliedBytes = 1
+	h.r.progress.applyLimit.Raise(3)
+	require.False(t, w.overloaded())
+	h.r.replay.limit(0)
+	require.True(t, w.overloaded())
+}
+
 func TestReplayAfterACrashNeedsALeader(t *testing.T) {
 	for name, lead := range map[string]func(*handNode){
 		"it commits the tail": func(h *handNode) {
