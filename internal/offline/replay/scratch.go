@@ -25,6 +25,7 @@ type scratch struct {
 	engines interface {
 		Stop()
 		Waits() error
+		Drop(group, epoch uint64) error
 		Close() error
 	}
 	// epoch is that of the newest machine.
@@ -115,6 +116,9 @@ func (s *scratch) close(m *kvmachine.Machine) {
 	s.guard.Wait()
 	if m != nil {
 		_ = m.Close()
+	}
+	for epoch := range s.epoch { // Otherwise Close would write what they hold.
+		_ = s.engines.Drop(1, epoch+1)
 	}
 	_ = s.engines.Close()
 	s.claim.Release()
