@@ -3,6 +3,7 @@ package pebble
 import (
 	"hash/maphash"
 	"sync"
+	"sync/atomic"
 
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
@@ -15,6 +16,8 @@ type cache struct {
 	seed   maphash.Seed
 	shards []cacheShard
 	heads  *heads
+	// hasEvicted is set once any shard has had an eviction.
+	hasEvicted atomic.Bool
 	// firstWords is the size of a shard that has not grown.
 	firstWords int
 	// mostWords is the size up to which a shard may grow, or 0.
@@ -131,7 +134,7 @@ func (c *cache) write(k cacheKey, ev *statemachine.Event, heldKey uint32) {
 	if old := s.find(k); old != nil {
 		s.remove(old)
 	}
-	s.evictions++
+	c.noteEviction(s)
 	c.heads.keep(k.scope, k.key, ev, &s.scratch)
 }
 
@@ -144,10 +147,17 @@ func (c *cache) fill(k cacheKey, ev *statemachine.Event, evictions uint64) bool 
 	return s.evictions == evictions && (s.find(k) != nil || c.put(s, k, ev) != nil)
 }
 
+func (c *cache) noteEviction(s *cacheShard) {
+	s.evictions++
+	if s.evictions == 1 {
+		c.hasEvicted.Store(true)
+	}
+}
+
 // put adds or replaces a record. It returns nil if there is no space.
 func (c *cache) put(s *cacheShard, k cacheKey, ev *statemachine.Event) *cacheRecord {
 	return s.put(k, ev, func(evicted *cacheRecord) {
-		s.evictions++
+		c.noteEviction(s)
 		if evicted.heldKey != 0 { // Otherwise it was only read, and heads has nothing older.
 			head := evicted.head()
 			c.heads.keep(evicted.scope, evicted.key(), &head, &s.scratch)

@@ -84,7 +84,7 @@ func (s *Store) unlockFolds() { <-s.folding }
 // inserting each record into its memtable. write never waits for the disk. REQUIRES: lockFolds.
 func (e *Engine) write(batch *pebble.Batch) error {
 	s := e.store
-	sorter := recordSorter{endStep: newPacer(s.health).endStep}
+	sorter := recordSorter{expected: int(batch.Count()), endStep: newPacer(s.health).endStep}
 	repr, err := sorter.batch(batch.Reader())
 	if err != nil {
 		return s.health.check(err)
@@ -135,6 +135,7 @@ func (s *Store) admit() error {
 }
 
 func (s *Store) foldIfLoaded() {
+	s.health.load.exceedsCache.Store(s.cache.hasEvicted.Load())
 	if s.health.load.reaches(loadFolds) {
 		notify(s.loaded)
 	}

@@ -45,6 +45,8 @@ type heldLoad struct {
 	limits                               heldLimits
 	versions, entries, keyBytes, engines atomic.Int64
 	pageBytes, fileBytes                 atomic.Int64
+	// exceedsCache is set once the cache has evicted a key. Until then, a replay loads all keys in one scan.
+	exceedsCache atomic.Bool
 }
 
 func (l *heldLoad) change(from, to heldUsage) {
@@ -73,5 +75,9 @@ const keyBytesPerVersion = 20
 
 // replay estimates the work of a replay, in versions.
 func (l *heldLoad) replay() int64 {
-	return max(l.versions.Load(), l.entries.Load()) + l.keyBytes.Load()/keyBytesPerVersion
+	work := max(l.versions.Load(), l.entries.Load())
+	if l.exceedsCache.Load() {
+		work += l.keyBytes.Load() / keyBytesPerVersion
+	}
+	return work
 }

@@ -70,7 +70,7 @@ func (s *spill) grow(data []byte, n int, first bool) []byte {
 
 // isNeeded reports whether full pages should leave memory. On a full disk they don't, because Pebble needs the space.
 func (s *spill) isNeeded() bool {
-	return s.load.pageBytes.Load() > s.load.limits.pageBytes/4 && !s.files.health.failing.Load()
+	return s.load.pageBytes.Load() > s.load.limits.pageBytes/8 && !s.files.health.failing.Load()
 }
 
 // write appends a page to a file, and reports whether that has worked.

@@ -15,6 +15,8 @@ import (
 type recordSorter struct {
 	records []byte
 	order   []sortedRecord
+	// expected is about how many records the next batch has.
+	expected int
 	// largest is the size of the largest record of the last batch.
 	largest int
 	// endStep, if set, is called after each stepWork of work.
@@ -42,7 +44,7 @@ type sortedRecord struct {
 // batch returns the representation of a Pebble batch with the given records, sorted by key. Records
 // with equal keys keep their order, so the last one wins.
 func (s *recordSorter) batch(records []byte) ([]byte, error) {
-	s.records, s.order = records, s.order[:0]
+	s.records, s.order = records, slices.Grow(s.order[:0], s.expected)
 	defer func() { s.records = nil }()
 	for r := batchrepr.Reader(records); len(r) > 0; {
 		s.count(recordWork)
