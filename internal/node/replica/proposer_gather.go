@@ -5,9 +5,8 @@ import "github.com/ledgerkv/ledgerkv/raft"
 const (
 	// smallBatch is the number of proposals below which a batch's fixed costs dominate.
 	smallBatch = 32
-	// largeBatch is the number of proposals that don't wait for waking callers. More would save little, and two
-	// batches keep the processors busy during each other's flushes.
-	largeBatch = 128
+	// largeBatch is the number of proposals that don't wait for waking callers. A batch's fixed costs hardly count then.
+	largeBatch = 1024
 	// holdTurns bounds how many turns of the syncer holdBack lasts after a batch.
 	holdTurns = 8
 )
