@@ -95,7 +95,7 @@ func (c *cell) includeSweeping(hurried bool) {
 	heavy := isSteady(c.Workload) || c.Workload == "put-4k" || c.Workload == "mix-90-10"
 	switch {
 	case heavy && !hurried:
-		c.FillHistory = ours || c.System == boatOnDisk // It has no history, but its files should be as old.
+		c.FillHistory = ours // The peers start empty, which favors them.
 	case !ours:
 	case heavy, c.Workload == "groups": // Filling the history of every group would take too long.
 		c.History = cmp.Or(c.History, c.Window)
