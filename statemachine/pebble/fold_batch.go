@@ -69,7 +69,7 @@ func (f *fold) remains() bool {
 
 // build fills the batch. Its errors are Pebble's and the log's.
 func (f *fold) build() error {
-	limit := int(f.engine.store.health.load.limits.batchBytes)
+	limit := f.engine.store.health.load.batchLimit()
 	stored := min(f.floor, f.start.revision)
 	f.allocate(limit, f.swept.revision < stored)
 	// A delete is no larger than the record that it removes, so half of each batch keeps up with any writer. The other

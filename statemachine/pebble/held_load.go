@@ -73,6 +73,15 @@ func (l *heldLoad) reaches(level int64) bool {
 // search Pebble for each key.
 const keyBytesPerVersion = 20
 
+// batchLimit returns the size of a fold's batch. A large one pays by leaving versions out, which it hardly can if the
+// keys are too many for the cache.
+func (l *heldLoad) batchLimit() int {
+	if l.exceedsCache.Load() {
+		return int(l.limits.batchBytes / 3 * 2)
+	}
+	return int(l.limits.batchBytes)
+}
+
 // replay estimates the work of a replay, in versions.
 func (l *heldLoad) replay() int64 {
 	work := max(l.versions.Load(), l.entries.Load())
