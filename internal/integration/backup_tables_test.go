@@ -180,12 +180,31 @@ func TestRestoreRefusesRowsWhoseCatalogItCannotRead(t *testing.T) {
 	}
 }
 
+// backUpWithFields replaces the backup by one whose catalog has the fields of rows. Otherwise a write would record
+// them in the background, and that change of the catalog may end a restore early.
+func (s *tableStore) backUpWithFields(rows table.Bound[string, int]) {
+	ctx := s.t.Context()
+	require.NoError(s.t, rows.Put(ctx, "x", 1))
+	require.NoError(s.t, rows.Delete(ctx, "x"))
+	synctest.Wait()
+	_, fields, recorded := strings.Cut(s.read("t/catalog"), `"fields":`)
+	require.True(s.t, recorded)
+	catalog := strings.TrimSuffix(readyAt(2), "}") + `,"fields":` + fields
+	s.write(catalog, "t/index/i/2/row/0=old", "t/migration/first=done", "t/row/0=old")
+	var file bytes.Buffer
+	require.NoError(s.t, s.Backup(ctx, &file))
+	s.file = file.String()
+	_, err := s.DeletePrefix(ctx, nil)
+	require.NoError(s.t, err)
+}
+
 func TestALargeTableIsNeverReadyAfterAConcurrentWrite(t *testing.T) {
 	for _, write := range []string{"put", "delete"} {
 		// The write precedes one of the steps that follow the refused comparison. The restore crashes after that step.
 		for step := 1; step <= 2; step++ {
 			withTableStore(t, fmt.Sprint(write, step), 1, func(t *testing.T, s *tableStore) {
 				rows := table.New[string, int]("t").On(s.Store)
+				s.backUpWithFields(rows)
 				var steps int
 				var refused bool
 				s.intercept = func(txn model.Txn) error {
