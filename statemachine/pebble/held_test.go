@@ -2,6 +2,7 @@ package pebble
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"io"
 	"strings"
@@ -192,6 +193,20 @@ func TestASnapshotDoesNotPassLaterVersions(t *testing.T) {
 		versions++
 	}
 	require.Equal(t, 10, versions)
+}
+
+func TestAFoldStoresTheCompactionThatItReliesOn(t *testing.T) {
+	t.Parallel()
+	e := (&orders{store: openOrders(t)}).engine(t)
+	overwrite(t, e, markVersions, 1, 1)
+	overwrite(t, e, markVersions, 1, 1)
+	compactTo(t, e, 100)
+	sweepAll(t, e)
+	iter, err := e.store.db.NewIter(nil)
+	require.NoError(t, err)
+	stored, _, err := e.ns.readState(iter)
+	require.NoError(t, errors.Join(err, iter.Close()))
+	require.Equal(t, state{applied: 1, revision: markVersions, compacted: 100}, stored)
 }
 
 func TestACheckpointLagsByOneCallAtMost(t *testing.T) {
