@@ -246,8 +246,7 @@ func backupPruneVerb() cli.Verb {
 		Short: "remove old backups from an archive",
 		Long: `Removes old backups. The command keeps the latest backup that includes all groups. It also keeps the
 files needed to restore the cluster to earlier times, going back the --keep duration from that
-backup. An interrupted backup's data files are removed if they exceed the age limit in
-docs/reference/limits.md.
+backup. An interrupted backup's data files are removed once they are 48 hours old.
 
 The command needs neither a cluster nor a decryption key, and may run during a backup. A concurrent
 restore or verification fails if it needs a file that this command has removed.`,

@@ -194,8 +194,8 @@ func groupDropVerb() cli.Verb {
 		Name: "group drop", Args: "NAME", Min: 1, Max: 1,
 		Short: "delete a store or a log",
 		Long: `Deletes the group NAME with all its data, and waits until it accepts no more writes. Only a backup can
-bring the data back; see "group restore". The name can be used again at once. The nodes free the
-disk space after "keep_dropped".
+bring the data back; see "group restore". The name can be used again once the group's nodes have
+confirmed the drop. They free the disk space after "keep_dropped".
 
 To drop a group that the nodes' settings declare, confirm with --force. The first group and the
 store that holds the users cannot be dropped.` + needsAdmin,
