@@ -98,7 +98,7 @@ func CacheGrowth(total int64) int64 {
 	return max(min(cmp.Or(total, machine()/2)/8, largest)-DefaultCache(total), 0)
 }
 
-// DefaultMemTable is DefaultCache for one of Pebble's memtables.
+// DefaultMemTable is DefaultCache for pebble.Options.MemTableBytes.
 func DefaultMemTable(total, smallest int64) int64 {
 	const largest = 8 << 20
 	if total == 0 {
@@ -109,7 +109,7 @@ func DefaultMemTable(total, smallest int64) int64 {
 
 // OfPebble returns the memory of a busy Pebble database with the given sizes.
 func OfPebble(cache, memTable int64) Amount {
-	// The held commits take at most as much as three memtables on the heap, with their garbage.
+	// The held commits take at most three times memTable on the heap, with their garbage.
 	const held, memTables = 3, 4
 	engine := Amount{Heap: held * memTable, Outside: cache / 5 * 4}
 	return engine.plusPebble(cache/5 + memTables*memTable)
