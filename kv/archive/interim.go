@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// Releases 0.4 to 0.6 write the first backups of a restored cluster to an interim archive, in a subdirectory.
+// Releases 0.4 to 0.6 wrote the first backups of a restored cluster to an interim archive, in a subdirectory.
 
 const interimDir = "interim"
 

@@ -53,7 +53,7 @@ type groupHistory struct {
 	DroppedAt int64 `json:"dropped_at,omitempty"`
 	// Writer is the last Cluster.Writer that has copied the group.
 	Writer string `json:"writer,omitempty"`
-	// ClosedBy is as in GroupRanges. Release 0.11 also expects Writer to be empty once they seem to be a majority.
+	// ClosedBy is as in GroupRanges. Writer is empty once they seem to be a majority.
 	ClosedBy []string `json:"closed_by,omitempty"`
 	// Confirmed is the last chain's Until before the first closed replica was compared, or 0.
 	Confirmed int64 `json:"confirmed,omitempty"`

@@ -8,8 +8,8 @@ import (
 )
 
 // Each increment leaves a file, and reading many small ones takes far longer than their data does. So an index file
-// whose parts are small comes with one more file that has all their records. The small files stay: running restores
-// and release 0.6 read them, and the latter prunes merged files.
+// whose parts are small comes with one more file that has all their records. The small files stay, because running
+// restores read them.
 
 // mergedShare is the part of Archive.partBytes up to which a page is merged. It bounds the delay of that increment.
 const mergedShare = 8

@@ -55,7 +55,7 @@ func (a *RestoreGroupArgs) Verb() Verb {
 	case a.Replace:
 		return VerbReplaceGroup
 	case source != "" && source != a.Name && !a.Resume:
-		return VerbCopyGroup // A node of release 0.11 would not pause the copy, which would repeat its source's jobs.
+		return VerbCopyGroup // Nodes require this verb for a copy that starts paused.
 	}
 	return VerbRestoreGroup
 }

@@ -350,7 +350,7 @@ func (n *NodeStatus) fields(c *codec) {
 	c.string(&n.Etcd)
 	optionalAs(c, &n.Cluster, func(i *model.ClusterInfo) Message { return (*ClusterInfo)(i) })
 	c.bool(&n.Auth)
-	c.unused() // Release 0.11 sends a structure here.
+	c.unused() // The later fields keep their positions.
 	listAs(c, &n.Problems, func(p *model.Problem) Message { return (*problem)(p) })
 }
 

@@ -1,5 +1,5 @@
 // Package disk is an in-memory file system that simulates power cuts. It implements the crash model
-// of docs/internals/format/directory.md ("What is assumed of disks"), with sectors of 512 bytes.
+// of docs/internals/format/directory.md ("Assumptions about disks"), with sectors of 512 bytes.
 //
 // A Disk implements fs.FS. It keeps two states at once: what the kernel shows to a running process,
 // and what a power cut may leave. Crash turns the second into a new Disk, and KillProcess the

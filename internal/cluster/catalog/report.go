@@ -73,8 +73,8 @@ func (s *State) report(r *Report) {
 		switch n := s.Node(id); {
 		case !s.Automatic():
 			s.adoptRole(g, n)
-		// It has joined before the catalog began, and nobody has removed it. Release 0.10 lacks this rule, so replicas
-		// would diverge if it applied before format 3.
+		// It has joined before the catalog began, and nobody has removed it. The rule begins with format 3, so
+		// that earlier entries have the same effect in every replay.
 		case s.Restored && imported && isNew && !n.Forgotten:
 			s.adoptRole(g, n)
 		case g.Everywhere() && (!imported || n.Role == Removed):

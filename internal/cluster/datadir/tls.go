@@ -9,8 +9,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/base/listen"
 )
 
-// tlsFile marks a directory that has run with TLS. It is a file of its own, because release 0.11 ignores unknown files,
-// but refuses unknown flags in NodeFile.
+// tlsFile marks a directory that has run with TLS. Only its presence counts.
 const tlsFile = "TLS"
 
 // revokedFile is written by package secure. It is the only trace that TLS left in a directory of release 0.11.

@@ -10,7 +10,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/archive"
 )
 
-// Releases 0.4 to 0.6 write the first backups of a restored cluster to an interim archive. A restore reads it, but
+// Releases 0.4 to 0.6 wrote the first backups of a restored cluster to an interim archive. A restore reads it, but
 // can't continue it.
 
 const (

@@ -48,7 +48,7 @@ func (c *Loop) readUntil(ctx context.Context, suffices func(*catalog.State) bool
 }
 
 // rivalOf returns the group that has the name or the ID of a restored one which the catalog lacks, or nil. Only a
-// node of release 0.11, or one whose settings declare the name, can have recorded it.
+// node whose settings declare the name can have recorded it.
 func rivalOf(s *catalog.State, restored catalog.Definition) *catalog.Group {
 	switch {
 	case s.Created(restored.ID) != nil, s.IsDropped(restored):

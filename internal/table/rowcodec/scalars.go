@@ -15,7 +15,7 @@ import (
 // scalar is stored bare; see checkUntagged.
 
 // verbatimMark begins a bare string that is also read without its method. It is a str 32 header with a length that
-// fits in 16 bits, which encoders don't write. Release 0.5 reads it as any other string.
+// fits in 16 bits, which encoders don't write. Other decoders read it as any other string.
 var verbatimMark = []byte{msgpcode.Str32, 0, 0}
 
 func isScalar(kind reflect.Kind) bool {

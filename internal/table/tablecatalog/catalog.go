@@ -108,7 +108,7 @@ func (x Index) Uses(generation uint64) bool {
 }
 
 // Abandoned reports whether the index was removed for lack of space before any build had completed. Only such an
-// Unbuilt index keeps its Definition. It has no field of its own, because the restores of release 0.5 don't
+// Unbuilt index keeps its Definition. It has no field of its own, because the restores of release 0.12 don't
 // recognize a catalog with an unknown one.
 func (x Index) Abandoned() bool { return x.State == Unbuilt && x.Type != "" }
 

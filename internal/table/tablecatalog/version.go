@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// These records are keys of Catalog.Fields. They can't be fields of the catalog, because the restores of release 0.11
-// don't recognize a catalog with an unknown one. That release keeps them, but doesn't update them.
+// These records are keys of Catalog.Fields. They can't be fields of the catalog, because the restores of release 0.12
+// don't recognize a catalog with an unknown one.
 const (
 	recordPrefix = "# "
 	// admittedRecord has the digests of the admitted versions, oldest first.

@@ -11,7 +11,7 @@ import (
 )
 
 // A position is the part of a row's or an entry's key from the last slash of its prefix on. A cursor is, in base64, the
-// byte cursorFormat, a digest of its Scope and position, and the position. Release 0.11 wrote the position alone.
+// byte cursorFormat, a digest of its Scope and position, and the position.
 const (
 	cursorFormat = 1
 	digestBytes  = 8

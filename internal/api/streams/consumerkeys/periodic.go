@@ -13,8 +13,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
-// These follow OfPeriodic in the keys of a periodic job. The plan has a key of its own, because release 0.5 accepts
-// only a time in the other.
+// These follow OfPeriodic in the keys of a periodic job. The tick holds only a time, and the plan the rest.
 const (
 	TickName = "tick"
 	PlanName = "tick-plan"
@@ -26,10 +25,9 @@ var periodicKey = regexp.MustCompile(`^` + Prefix + `([^@]+)%periodic@([^/]+)/(.
 // Plan is the stored state of a periodic job.
 type Plan struct {
 	// ID is random. It keeps the idempotency keys of the job's ticks apart from those of the same job in another
-	// cluster, and survives a restore. Release 0.11 drops it.
+	// cluster, and survives a restore.
 	ID string `json:"id,omitempty"`
-	// Mark is the value of TickName. No later tick was appended. It never decreases, because release 0.5
-	// appends every tick after it.
+	// Mark is the value of TickName. No later tick was appended. It never decreases.
 	Mark time.Time `json:"mark"`
 	// After is the job's position. It is Mark, unless the job has moved back with the clocks.
 	After time.Time `json:"after"`

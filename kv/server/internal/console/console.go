@@ -26,7 +26,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/archive"
 )
 
-// The limits of a page (docs/reference/limits.md, "Console").
+// The limits of a page (docs/internals/bounds.md, "Console").
 const (
 	pageRows = 100
 	// readBytes is about how much a page reads of values for their previews.
