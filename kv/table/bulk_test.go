@@ -17,6 +17,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/internal/api/limits/kvlimit"
+	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/table"
 )
@@ -351,5 +352,29 @@ func TestTheRowsOfALoadMayShareMemory(t *testing.T) {
 			require.NoError(t, err)
 			require.Equal(t, []byte{byte(id)}, row)
 		}
+	})
+}
+
+// countingBuffer counts how often a transaction waits for a table.
+type countingBuffer struct {
+	txscope.Buffer
+	writes int
+}
+
+func (b *countingBuffer) BeginWrite(table string) error {
+	b.writes++
+	return b.Buffer.BeginWrite(table)
+}
+
+func TestPutAllWaitsForItsTableOnce(t *testing.T) {
+	onEachDB(t, func(t *testing.T, ctx context.Context, db kv.DB) {
+		names := table.New[int, string]("names")
+		require.NoError(t, kv.Update(ctx, db, func(tx *kv.Tx) error {
+			counter := &countingBuffer{Buffer: tx.Internal().Buffer}
+			tx.Internal().Buffer = counter
+			names.PutAll(tx, slices.All([]string{"a", "b", "c"}))
+			assert.Equal(t, 1, counter.writes)
+			return nil
+		}))
 	})
 }

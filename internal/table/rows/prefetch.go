@@ -11,28 +11,26 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/txn"
 )
 
-// prefetchPuts reads ahead for puts of these rows.
+// prefetchPuts reads ahead for puts of these rows. REQUIRES: the caller is a write to the table (Attempt.Write).
 func (t *Table) prefetchPuts(tx *txn.Tx, rows []EncodedRow, opts PutOptions) error {
-	if !source.Prefetches(tx) || len(rows) == 0 {
+	if !source.Prefetches(tx) {
 		return nil
 	}
-	return tx.Internal().Write(t.schema.Name, func() error {
-		c, err := t.registerPut(tx)
-		if err != nil && !errors.Is(err, owed.ErrUnconverted) { // A put may replace the row that stops a conversion.
-			return err
+	c, err := t.registerPut(tx)
+	if err != nil && !errors.Is(err, owed.ErrUnconverted) { // A put may replace the row that stops a conversion.
+		return err
+	}
+	var plan source.ReadPlan
+	for _, row := range rows {
+		t.PlanWrite(&plan, c, row.StoreKey, row.Data)
+		if opts.KeepTTL || opts.TTL != 0 || tx.Internal().Leased[string(row.StoreKey)] {
+			rowKey := t.schema.RowKey(row.StoreKey)
+			plan.Keys = append(plan.Keys, row.StoreKey,
+				source.Join(t.schema.Deadlines, rowKey), source.Join(t.schema.TTLs, rowKey))
 		}
-		var plan source.ReadPlan
-		for _, row := range rows {
-			t.PlanWrite(&plan, c, row.StoreKey, row.Data)
-			if opts.KeepTTL || opts.TTL != 0 || tx.Internal().Leased[string(row.StoreKey)] {
-				rowKey := t.schema.RowKey(row.StoreKey)
-				plan.Keys = append(plan.Keys, row.StoreKey,
-					source.Join(t.schema.Deadlines, rowKey), source.Join(t.schema.TTLs, rowKey))
-			}
-		}
-		plan.Fetch(tx)
-		return nil
-	})
+	}
+	plan.Fetch(tx)
+	return nil
 }
 
 // PlanWrite adds what a put or delete of a row reads. data is the new value, or nil if there is none yet.

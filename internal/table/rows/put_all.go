@@ -44,18 +44,25 @@ func (t *Table) PutAll(tx *txn.Tx, rows iter.Seq2[EncodedRow, error], opts PutOp
 }
 
 // PutRows puts rows up to the first that is refused, and returns their number.
-func (t *Table) PutRows(tx *txn.Tx, rows []EncodedRow, opts PutOptions) (int, error) {
-	if err := t.prefetchPuts(tx, rows, opts); err != nil {
-		return 0, err
+// They are one write to the table, so the transaction's other goroutines wait for all of them.
+func (t *Table) PutRows(tx *txn.Tx, rows []EncodedRow, opts PutOptions) (stored int, _ error) {
+	if len(rows) == 0 {
+		return 0, tx.Err()
 	}
-	var shared registration
-	for i, row := range rows {
-		put := func() error { return t.putSharing(tx, &shared, row, putRequest{PutOptions: opts}) }
-		if err := tx.Internal().Write(t.schema.Name, put); err != nil {
-			return i, err
+	err := tx.Internal().Write(t.schema.Name, func() error {
+		if err := t.prefetchPuts(tx, rows, opts); err != nil {
+			return err
 		}
-	}
-	return len(rows), tx.Err()
+		var shared registration
+		for _, row := range rows {
+			if err := t.putSharing(tx, &shared, row, putRequest{PutOptions: opts}); err != nil {
+				return err
+			}
+			stored++
+		}
+		return tx.Err()
+	})
+	return stored, err
 }
 
 // registration is what putEncoded derives from the catalog. The zero value is not known yet.
