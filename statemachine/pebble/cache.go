@@ -11,7 +11,7 @@ import (
 // cache holds the latest version of recently used keys, for all engines of a store.
 //
 // Every write updates it, so a cached version is the latest one, although it may not be committed yet. A version that
-// was written here leaves its revisions in heads when it is evicted.
+// was written here is in heads by the time it is evicted.
 type cache struct {
 	seed   maphash.Seed
 	shards []cacheShard
@@ -85,12 +85,23 @@ type keyHead struct {
 	version, lease uint64
 	// heldKey is keyHint.number.
 	heldKey uint32
+	// size is 1 more than the length of the value, or 0 if that is not known.
+	size    uint32
 	deleted bool
 }
 
 func headOf(ev *statemachine.Event) keyHead {
 	return keyHead{create: ev.Item.Create, mod: ev.Item.Mod, version: ev.Item.Version, lease: ev.Item.Lease,
-		deleted: ev.Deleted}
+		size: uint32(len(ev.Item.Value)) + 1, deleted: ev.Deleted}
+}
+
+func (r *cacheRecord) keyHead() keyHead {
+	h := keyHead{create: r.create, mod: r.mod, version: r.version, lease: r.lease, heldKey: r.heldKey,
+		deleted: r.flags&recordDeleted != 0}
+	if r.flags&recordPartial == 0 {
+		h.size = r.valueBytes + 1
+	}
+	return h
 }
 
 // head searches for a key, and sets *head if it is found. evictions is as in cached.
@@ -100,7 +111,7 @@ func (c *cache) head(k cacheKey, head *keyHead) (found bool, evictions uint64) {
 	r := s.find(k)
 	if r != nil {
 		r.flags |= recordUsed
-		*head = keyHead{r.create, r.mod, r.version, r.lease, r.heldKey, r.flags&recordDeleted != 0}
+		*head = r.keyHead()
 	}
 	return r != nil, s.evictions
 }
@@ -123,19 +134,27 @@ func (c *cache) get(k cacheKey, rev statemachine.Revision, buf *[]byte) (result 
 	return result
 }
 
-// write records a key's new version, and the key's number in heldKeys.
-func (c *cache) write(k cacheKey, ev *statemachine.Event, heldKey uint32) {
+// write records a key's new version, and the key's number in heldKeys. inHeads is set if heads has the version already.
+func (c *cache) write(k cacheKey, ev *statemachine.Event, heldKey uint32, inHeads bool) {
 	s := c.lock(k)
 	defer s.mu.Unlock()
 	if r := c.put(s, k, ev); r != nil {
 		r.heldKey = heldKey
+		if !inHeads {
+			r.flags |= recordNeedsHead
+		}
 		return
 	}
 	if old := s.find(k); old != nil {
 		s.remove(old)
 	}
 	c.noteEviction(s)
-	c.heads.keep(k.scope, k.key, ev, &s.scratch)
+	c.keepHead(s, k.scope, k.key, headOf(ev))
+}
+
+func (c *cache) keepHead(s *cacheShard, scope uint32, key []byte, latest keyHead) {
+	k := c.heads.keyOf(scope, key, &s.scratch)
+	c.heads.keep(&k, &latest)
 }
 
 // fill adds a key's latest version, which was read after a search that saw the given
@@ -158,9 +177,8 @@ func (c *cache) noteEviction(s *cacheShard) {
 func (c *cache) put(s *cacheShard, k cacheKey, ev *statemachine.Event) *cacheRecord {
 	return s.put(k, ev, func(evicted *cacheRecord) {
 		c.noteEviction(s)
-		if evicted.heldKey != 0 { // Otherwise it was only read, and heads has nothing older.
-			head := evicted.head()
-			c.heads.keep(evicted.scope, evicted.key(), &head, &s.scratch)
+		if evicted.flags&recordNeedsHead != 0 {
+			c.keepHead(s, evicted.scope, evicted.key(), evicted.keyHead())
 		}
 	})
 }

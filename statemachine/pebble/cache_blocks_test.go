@@ -55,7 +55,7 @@ func TestOnlyCallersReadsMakeTheBlockCacheGrow(t *testing.T) {
 				_, err = snapshot.Next()
 			}
 			require.ErrorIs(t, err, io.EOF)
-			require.Less(t, e.store.db.Metrics().BlockCache.Size, small)
+			require.Less(t, e.store.db.Metrics().BlockCache.Size, small/5)
 
 			view := mustView(t, e, statemachine.Latest)
 			read(t, view)

@@ -2,7 +2,10 @@ package pebble
 
 import (
 	"bytes"
+	"sync"
 	"sync/atomic"
+
+	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
@@ -43,20 +46,33 @@ func (c *cache) allowGrowth(bytes, ofHeads int64) {
 	c.heads.growthBytes = ofHeads
 }
 
-// blockReserve holds back the growth of Pebble's block cache until callers have read as much as its first size.
-// Snapshots and the engine's own scans can't bypass that cache, and would fill it with blocks that nobody needs.
-type blockReserve struct {
+// blockReserve holds back most of Pebble's block cache until callers read. Snapshots, folds and the engine's own scans
+// can't bypass that cache, and would fill it with blocks that nobody needs.
+type blockReserve [2]struct {
+	// unread is how much callers have yet to read until this part is released.
 	unread  atomic.Int64
 	release func() // idempotent
 }
 
+// hold reserves the allowance for memtables, which a few searches release, and the growth, which waits until callers
+// have read as much as the cache's first size.
+func (r *blockReserve) hold(cache *pebble.Cache, o Options) {
+	r[0].release = sync.OnceFunc(cache.Reserve(int(o.memTableAllowance())))
+	r[0].unread.Store(o.blockBytes() / 4)
+	r[1].release = sync.OnceFunc(cache.Reserve(int(o.blockGrowth())))
+	r[1].unread.Store(o.blockBytes() + o.memTableAllowance())
+}
+
 // noteRead records about how many bytes a caller has read from Pebble in one search.
 func (r *blockReserve) noteRead(size int64) {
-	if r.unread.Load() <= 0 {
-		return
-	}
-	if r.unread.Add(-max(size, tableBlockBytes)) <= 0 {
-		r.release()
+	for i := range r {
+		part := &r[i]
+		if part.unread.Load() <= 0 {
+			continue
+		}
+		if part.unread.Add(-max(size, tableBlockBytes)) <= 0 {
+			part.release()
+		}
 	}
 }
 

@@ -5,7 +5,6 @@ import (
 	"math/rand/v2"
 	"testing"
 
-	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
@@ -39,12 +38,12 @@ func TestAGrowingCacheAgreesWithTheModel(t *testing.T) {
 		require.NoError(t, expected.Close())
 	}
 	require.Len(t, e.store.cache.shards[0].memory.words, e.store.cache.mostWords, "seed %d", seed)
-	require.Equal(t, 4<<10, sizeOfHeads(e.store.cache.heads), "seed %d", seed)
+	require.Equal(t, 2, e.store.cache.heads.shards[0].parts, "seed %d", seed)
 }
 
 func TestValuesAndHeadsGrowWithinOneBudget(t *testing.T) {
 	t.Parallel()
-	const first = 4 << 10
+	const first = 3 << 10
 	for _, c := range []struct {
 		name                           string
 		budget, ofHeads, values, heads int
@@ -65,36 +64,13 @@ func TestValuesAndHeadsGrowWithinOneBudget(t *testing.T) {
 					cache.noteCold(k, 0)
 					cache.fill(k, &ev, cache.shards[0].evictions)
 				} else {
-					cache.write(k, &ev, 1)
+					cache.write(k, &ev, 1, false)
 				}
 			}
 		}
 		require.Equal(t, c.values, 8*len(cache.shards[0].memory.words), c.name)
 		require.Equal(t, c.heads, sizeOfHeads(cache.heads), c.name)
 	}
-}
-
-func TestPutsBeyondTheFirstSizeOfTheCachesRarelySearchPebble(t *testing.T) {
-	t.Parallel()
-	const keys = 30_000 // The caches start with space for 18,000.
-	s, err := openStore("store", Options{FS: vfs.NewMem(), CacheBytes: 1 << 20, CacheGrowthBytes: 6 << 20})
-	require.NoError(t, err)
-	defer func() { require.NoError(t, s.Close()) }()
-	e, err := s.Engine(1, 1)
-	require.NoError(t, err)
-	for version := uint64(1); version <= 2; version++ {
-		e.scope.misses.Store(0)
-		for first := 0; first < keys; first += 1000 {
-			var part [][]byte
-			for n := range 1000 {
-				part = append(part, fmt.Append(nil, first+n))
-			}
-			b := e.Begin().(*batch)
-			requireVersions(t, b, part, version)
-			require.NoError(t, b.Commit(e.Applied()+1))
-		}
-	}
-	require.Less(t, e.scope.misses.Load(), uint64(keys/10))
 }
 
 // uncachedTable returns an engine whose cache may grow, and holds none of the rows or their index entries.

@@ -46,6 +46,8 @@ const (
 	recordPartial
 	// recordUsed: the key was used since the hand last passed it.
 	recordUsed
+	// recordNeedsHead: the version was written, and heads may have an older one.
+	recordNeedsHead
 )
 
 // largestShare limits a record to this fraction of the ring, so that one can't evict many others.

@@ -68,8 +68,8 @@ func (x *filterState) add(key []byte) {
 	x.writer.filter = nil
 }
 
-// filterLoop builds filters. That can take seconds, for which searches for gaps must not wait. Reads
-// work without filters, and a failure of the store is reported by every other call.
+// filterLoop builds filters and loads heads. That can take seconds, for which searches for gaps must not wait. Reads
+// and writes work without them, and a failure of the store is reported by every other call.
 func (s *Store) filterLoop() {
 	for {
 		select {
@@ -78,6 +78,7 @@ func (s *Store) filterLoop() {
 			return
 		}
 		for _, e := range s.open() {
+			_ = e.loadHeadsIfDue()
 			_ = e.buildFilterIfDue()
 		}
 	}
@@ -89,15 +90,11 @@ func (e *Engine) buildFilterIfDue() error {
 	if !x.due() {
 		return nil
 	}
-	if err := e.enter(); err != nil {
-		return err
-	}
-	size, err := e.store.db.EstimateDiskUsage(e.lower, e.upper)
-	e.store.leave()
+	credit, err := e.scanCost()
 	if err != nil {
 		return err
 	}
-	x.credit.Store(int64(size / bytesPerVainSearch))
+	x.credit.Store(credit)
 	if !x.due() {
 		return nil
 	}
@@ -108,6 +105,16 @@ func (e *Engine) buildFilterIfDue() error {
 		x.credit.Store(16 * x.vain.Load()) // The keys don't fit, which is unlikely to change soon.
 	}
 	return err
+}
+
+// scanCost returns how many searches of Pebble justify reading all keys.
+func (e *Engine) scanCost() (searches int64, _ error) {
+	if err := e.enter(); err != nil {
+		return 0, err
+	}
+	defer e.store.leave()
+	size, err := e.store.db.EstimateDiskUsage(e.lower, e.upper)
+	return int64(size / bytesPerVainSearch), err
 }
 
 // freeFilterWords returns how much of the memory for filters the other engines leave to e.

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"math"
 	"math/rand/v2"
-	"reflect"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -12,73 +11,81 @@ import (
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 
+func headKeyOf(h *heads, scope uint32, n int) *headKey {
+	return new(h.keyOf(scope, fmt.Append(nil, n), new([]byte)))
+}
+
+// randomHead returns a head whose numbers have up to the given bits.
+func randomHead(rng *rand.Rand, bits int) keyHead {
+	number := func() uint64 { return rng.Uint64N(1 << rng.IntN(bits)) }
+	h := keyHead{mod: 1 + statemachine.Revision(number()), deleted: rng.IntN(4) == 0}
+	if !h.deleted {
+		h.create = 1 + statemachine.Revision(rng.Uint64N(uint64(h.mod)))
+		h.version = 1 + number()
+		h.lease = number() * rng.Uint64N(2)
+		h.size = 1 + rng.Uint32N(1<<rng.IntN(10))
+	}
+	return h
+}
+
 // TestHeads: find returns the newest version that was kept, however often keys were evicted, and
-// finds most of the keys that fit.
+// finds the keys that fit.
 func TestHeads(t *testing.T) {
 	t.Parallel()
-	const room = 1 << 10
-	for _, keys := range []int{room * 9 / 10, 10 * room} {
-		h, rng := newHeads(room*headBytes), rand.New(rand.NewPCG(1, uint64(keys)))
-		var scratch []byte
-		kept := map[string]statemachine.Event{}
+	const slots = 1 << 10
+	for _, c := range []struct {
+		keys, bits  int
+		least, most float64
+	}{
+		{keys: slots * 7 / 10, bits: 20, least: 1, most: 1},
+		{keys: 10 * slots, bits: 20, least: 0.05, most: 0.15},
+		{keys: slots / 3, bits: 40, least: 1, most: 1}, // Many take two heads.
+		{keys: 2 * slots, bits: 63, least: 0.1, most: 0.5},
+	} {
+		h, rng := newHeads(int64(slots*headBytes)), rand.New(rand.NewPCG(1, uint64(c.keys)))
+		kept := map[headKey]keyHead{}
 		found := 0
-		const rounds = 100_000
-		for rev := range statemachine.Revision(rounds) {
-			engine, key := rng.Uint32N(2), fmt.Append(nil, rng.IntN(keys/2))
-			name := fmt.Sprintf("%d %s", engine, key)
-			want, known := kept[name]
-			if ev, ok := h.find(engine, key, &scratch); ok {
+		const rounds = 50_000
+		for range rounds {
+			k := headKeyOf(h, rng.Uint32N(2), rng.IntN(c.keys/2))
+			want, known := kept[*k]
+			var got keyHead
+			switch ok, absent := h.find(k, &got); {
+			case ok:
 				require.True(t, known)
-				require.Equal(t, want, ev)
+				if got.size == 0 && (c.bits > 20 || want.lease != 0) {
+					got.size = want.size
+				}
+				require.Equal(t, want, got)
+				found++
+			case absent && known:
+				require.True(t, want.deleted)
 				found++
 			}
-			ev := statemachine.Event{Deleted: rng.IntN(4) == 0, Item: statemachine.Item{Mod: rev + 1}}
-			if !ev.Deleted {
-				ev.Item.Create, ev.Item.Version = 1+statemachine.Revision(rng.Uint64N(uint64(rev)+1)), 1+rng.Uint64N(math.MaxUint32)
-			}
-			kept[name] = ev
-			h.keep(engine, key, &ev, &scratch)
+			kept[*k] = randomHead(rng, c.bits)
+			h.keep(k, new(kept[*k]))
 		}
 		share := float64(found) / float64(rounds-len(kept))
-		if keys <= room {
-			require.Greater(t, share, 0.98)
-		} else {
-			require.InDelta(t, 0.1, share, 0.05)
-		}
+		require.True(t, c.least <= share && share <= c.most, "%+v: %v", c, share)
 	}
 }
 
-// TestHeadsOfManyVersions: a version count that does not fit is forgotten, not truncated.
-func TestHeadsOfManyVersions(t *testing.T) {
+func TestAHeadThatIsTooLargeIsUnknown(t *testing.T) {
 	t.Parallel()
 	h := newHeads(1)
-	var scratch []byte
-	ev := statemachine.Event{Item: statemachine.Item{Key: []byte("a"), Create: 1, Mod: 2, Version: math.MaxUint32}}
-	h.keep(1, ev.Item.Key, &ev, &scratch)
-	_, ok := h.find(1, ev.Item.Key, &scratch)
-	require.True(t, ok)
-	ev.Item.Mod, ev.Item.Version = 3, math.MaxUint32+1
-	h.keep(1, ev.Item.Key, &ev, &scratch)
-	_, ok = h.find(1, ev.Item.Key, &scratch)
-	require.False(t, ok)
-}
+	k := headKeyOf(h, 1, 1)
+	var got keyHead
+	large := keyHead{create: 1, mod: 1 << 41, version: 1 << 13, lease: math.MaxUint64}
+	h.keep(k, &large)
+	found, _ := h.find(k, &got)
+	require.True(t, found)
+	require.Equal(t, large, got)
 
-func TestHeadsReturnAKeyOnlyWithItsLease(t *testing.T) {
-	t.Parallel()
-	h, rng := newHeads(32*headBytes), rand.New(rand.NewPCG(1, 2))
-	var scratch []byte
-	var kept [24]statemachine.Event
-	leased := 0
-	for rev := range statemachine.Revision(2000) {
-		i := rng.IntN(len(kept))
-		if ev, ok := h.find(1, []byte{byte(i)}, &scratch); ok {
-			require.Equal(t, kept[i], ev)
-			leased += int(min(ev.Item.Lease, 1))
-		}
-		kept[i].Item = statemachine.Item{Create: 1, Mod: rev + 1, Version: 1, Lease: rng.Uint64N(3)}
-		h.keep(1, []byte{byte(i)}, &kept[i], &scratch)
-	}
-	require.Greater(t, leased, 100)
+	large.mod = 1 << 42
+	h.keep(k, &large)
+	found, absent := h.find(k, &got)
+	require.False(t, found)
+	require.False(t, absent)
 }
 
 // growingHeads returns heads of two shards that may grow by a number of bytes.
@@ -95,52 +102,69 @@ func sizeOfHeads(h *heads) (bytes int) {
 	return bytes
 }
 
-func TestGrowingHeadsKeepTheLatestVersions(t *testing.T) {
+func TestGrowingHeadsLoseNothingAndWasteLittle(t *testing.T) {
 	t.Parallel()
-	const keys = 3 * shardBytes / headBytes // Half of them have a lease, and so two heads.
+	const keys = 4 * shardBytes / headBytes // A quarter have a long lease, and so two heads.
 	h := growingHeads(64 * shardBytes)
-	var scratch []byte
-	version := func(n int, round uint64) statemachine.Event {
-		item := statemachine.Item{Create: 1, Mod: statemachine.Revision(round*keys) + statemachine.Revision(n)}
-		item.Version = round
-		item.Lease = uint64(n%2) * round
-		return statemachine.Event{Item: item}
+	first := sizeOfHeads(h)
+	version := func(n int, round uint64) keyHead {
+		latest := keyHead{create: 1, mod: statemachine.Revision(int(round)*keys + n), version: round}
+		if n%4 == 0 {
+			latest.lease = round << 60
+		}
+		return latest
 	}
 	for round := uint64(1); round <= 2; round++ {
 		for n := range keys {
-			h.keep(1, fmt.Append(nil, n), new(version(n, round)), &scratch)
+			h.keep(headKeyOf(h, 1, n), new(version(n, round)))
 		}
-		found := 0
 		for n := range keys {
-			ev, ok := h.find(1, fmt.Append(nil, n), &scratch)
-			if !ok {
-				continue
-			}
-			found++
-			if !reflect.DeepEqual(ev, version(n, round)) {
-				t.Fatalf("key %d in round %d: found %+v", n, round, ev)
+			var got keyHead
+			if found, _ := h.find(headKeyOf(h, 1, n), &got); !found || got != version(n, round) {
+				t.Fatalf("key %d in round %d: found %+v", n, round, got)
 			}
 		}
-		require.Greater(t, found, keys*9/10)
 	}
-	require.Equal(t, 8*shardBytes, sizeOfHeads(h))
+	require.Equal(t, 3*first, sizeOfHeads(h))
 }
 
 func TestHeadsOfDeletedKeysMakeWay(t *testing.T) {
 	t.Parallel()
 	const live, passing = 1000, 4 * shardBytes / headBytes
 	h := growingHeads(64 * shardBytes)
-	var scratch []byte
+	first := sizeOfHeads(h)
 	for n := range live + passing {
-		ev := statemachine.Event{Item: statemachine.Item{Create: 1, Mod: 1, Version: 1}}
-		h.keep(1, fmt.Append(nil, n), &ev, &scratch)
+		k := headKeyOf(h, 1, n)
+		h.keep(k, &keyHead{create: 1, mod: 1, version: 1, lease: math.MaxUint64 - 1})
+		h.keep(k, &keyHead{create: 1, mod: 1 << 20, version: 2, lease: math.MaxUint64})
 		if n >= live {
-			h.keep(1, fmt.Append(nil, n), &statemachine.Event{Deleted: true, Item: statemachine.Item{Mod: 2}}, &scratch)
+			h.keep(k, &keyHead{deleted: true, mod: 1 << 21})
 		}
 	}
-	require.Equal(t, 2*shardBytes, sizeOfHeads(h))
+	require.Equal(t, first, sizeOfHeads(h))
 	for n := range live {
-		_, ok := h.find(1, fmt.Append(nil, n), &scratch)
-		require.True(t, ok, "key %d", n)
+		found, _ := h.find(headKeyOf(h, 1, n), new(keyHead))
+		require.True(t, found, "key %d", n)
+	}
+}
+
+// The load reads a key, and adds it only after the key was deleted and many others have come and gone.
+func TestALoadDoesNotBringBackADeletedKey(t *testing.T) {
+	t.Parallel()
+	for _, growth := range []int64{0, 1 << 20} {
+		h := newHeads(48 << 10)
+		newCache(16<<10, h).allowGrowth(growth, growth)
+		h.setLoading(true)
+		const keys = 5000
+		for n := range keys {
+			h.keep(headKeyOf(h, 1, n), &keyHead{deleted: true, mod: 2})
+		}
+		for n := range keys {
+			k := headKeyOf(h, 1, n)
+			require.Equal(t, growth > 0, h.fill(k, &keyHead{create: 1, mod: 1, version: 1}))
+			var got keyHead
+			found, _ := h.find(k, &got)
+			require.Equal(t, found, got.deleted)
+		}
 	}
 }

@@ -16,6 +16,7 @@ type cacheScope struct {
 	// tried is set once preload has begun.
 	tried  atomic.Bool
 	filter filterState
+	heads  headsState
 	// coldGets counts the gets that have found their key only in Pebble. coldDirectory is what warm is to load, or nil.
 	coldGets      atomic.Uint64
 	coldDirectory atomic.Pointer[[]byte]

@@ -14,7 +14,8 @@ import (
 
 // state is what the comparisons of a transaction see: a batch before its writes, or a view.
 type state interface {
-	get(key []byte) (statemachine.Item, bool, error)
+	// get may leave out the item's key and value, unless withValue is set.
+	get(key []byte, withValue bool) (statemachine.Item, bool, error)
 	scan(from, to []byte, fn func(statemachine.Item) bool) error
 	counter() (partCounter, bool)
 	// streamNumber returns the property of a stream that c compares.
@@ -97,7 +98,7 @@ func nest(
 	return out
 }
 
-// holds reports whether all comparisons hold. It reads each key once, as values may be large.
+// holds reports whether all comparisons hold. It reads each value at most once, as values may be large.
 // Comparisons of intervals come last, in their given order, so that every replica subtracts the
 // same amount from visits.
 func holds(s state, compares []model.Compare, visits *int) (bool, error) {
@@ -111,7 +112,7 @@ func holds(s state, compares []model.Compare, visits *int) (bool, error) {
 	intervals := len(points) < len(compares)
 	slices.SortFunc(points, func(a, b *model.Compare) int { return bytes.Compare(a.Key, b.Key) })
 	var item statemachine.Item
-	var found bool
+	var found, hasValue bool
 	var read *model.Compare // the comparison for whose key item was read
 	for _, c := range points {
 		if c.Target.OnStreams() {
@@ -120,12 +121,13 @@ func holds(s state, compares []model.Compare, visits *int) (bool, error) {
 			}
 			continue
 		}
-		if read == nil || !bytes.Equal(c.Key, read.Key) {
+		needsValue := c.Target == kvop.TargetValue
+		if read == nil || !bytes.Equal(c.Key, read.Key) || (needsValue && !hasValue) {
 			var err error
-			if item, found, err = s.get(c.Key); err != nil {
+			if item, found, err = s.get(c.Key, needsValue); err != nil {
 				return false, err
 			}
-			read = c
+			read, hasValue = c, needsValue
 		}
 		if !kvop.Holds(*c, borrowItem(item), found) {
 			return false, nil

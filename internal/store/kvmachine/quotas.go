@@ -211,12 +211,19 @@ func (s *applier) account(key []byte, now int) error {
 }
 
 // size returns the length of a key's value, or -1 if there is none.
-func (s *applier) size(key []byte) (int, error) {
-	item, found, err := s.batch.Get(key)
+func (s *applier) size(key []byte) (size int, err error) {
+	var found bool
+	if batch, ok := s.batch.(headBatch); ok {
+		size, found, err = batch.ValueSize(key)
+	} else {
+		var item statemachine.Item
+		item, found, err = s.batch.Get(key)
+		size = len(item.Value)
+	}
 	if !found || err != nil {
 		return -1, err
 	}
-	return len(item.Value), nil
+	return size, nil
 }
 
 // refuseQuota returns the reason to refuse puts and appends because of a quota. Deletes in the same

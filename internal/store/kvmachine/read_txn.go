@@ -65,7 +65,7 @@ type txnReader struct {
 	rangeBytes, getBytes int
 }
 
-func (r *txnReader) get(key []byte) (statemachine.Item, bool, error) { return r.view.Get(key) }
+func (r *txnReader) get(key []byte, _ bool) (statemachine.Item, bool, error) { return r.view.Get(key) }
 
 func (r *txnReader) scan(from, to []byte, fn func(statemachine.Item) bool) error {
 	return r.view.Range(statemachine.RangeOptions{From: from, To: to}, fn)

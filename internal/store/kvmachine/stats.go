@@ -46,12 +46,12 @@ type tally struct {
 	deletedSince statemachine.Revision
 }
 
-// noteDelete counts an item that is deleted after a revision.
-func (t *tally) noteDelete(item *statemachine.Item, revision statemachine.Revision) {
+// noteDelete counts the bytes of a key and its value that are deleted after a revision.
+func (t *tally) noteDelete(bytes int, revision statemachine.Revision) {
 	if t.deleting == 0 {
 		t.deletedSince = revision
 	}
-	t.deleting += uint64(VersionBytes + len(item.Key) + len(item.Value))
+	t.deleting += uint64(VersionBytes + bytes)
 }
 
 // noteCreate counts a new key against the deleted ones.

@@ -187,11 +187,11 @@ func (s *applier) delete(op *model.Op, most uint64) (deleted uint64, next []byte
 		from, to := op.Range.Bounds()
 		return s.deleteRange(from, to, most)
 	}
-	item, found, err := s.batch.Get(op.Key)
-	if !found || err != nil {
+	size, err := s.size(op.Key)
+	if size < 0 || err != nil {
 		return 0, nil, err
 	}
-	s.machine.tally.noteDelete(&item, s.revision)
+	s.machine.tally.noteDelete(len(op.Key)+size, s.revision)
 	return 1, nil, s.remove(op.Key)
 }
 
@@ -243,7 +243,7 @@ func (s *applier) keys(from, to []byte) ([][]byte, error) {
 	var keys [][]byte
 	err := s.batch.Range(from, to, func(item statemachine.Item) bool {
 		keys = append(keys, bytes.Clone(item.Key))
-		s.machine.tally.noteDelete(&item, s.revision)
+		s.machine.tally.noteDelete(len(item.Key)+len(item.Value), s.revision)
 		return len(keys) < deleteChunk
 	})
 	return keys, err

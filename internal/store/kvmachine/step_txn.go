@@ -111,7 +111,18 @@ func (s *applier) writes(ops []model.Op) (err error) {
 	return err
 }
 
-func (s *applier) get(key []byte) (statemachine.Item, bool, error) { return s.batch.Get(key) }
+// headBatch is a batch that knows an item's other fields, and the size of its value, without reading the value.
+type headBatch interface {
+	Head(key []byte) (statemachine.Item, bool, error)
+	ValueSize(key []byte) (int, bool, error)
+}
+
+func (s *applier) get(key []byte, withValue bool) (statemachine.Item, bool, error) {
+	if batch, ok := s.batch.(headBatch); ok && !withValue {
+		return batch.Head(key)
+	}
+	return s.batch.Get(key)
+}
 
 func (s *applier) scan(from, to []byte, fn func(statemachine.Item) bool) error {
 	return s.batch.Range(from, to, fn)
