@@ -83,7 +83,7 @@ type countStep struct {
 }
 
 // plan appends the first steps of a count to steps, up to its capacity. known is the number of keys after the last
-// step, if that left room for another. All come from one state of the index, so that commits during the reads add no
+// step, if steps has capacity left. All come from one state of the index, so that commits during the reads add no
 // steps. REQUIRES: r is not empty.
 func (x *countIndex) plan(steps []countStep, r keyRange, rev statemachine.Revision) (_ []countStep, known int) {
 	x.mu.RLock()
@@ -181,8 +181,8 @@ type spanMemory struct {
 	added atomic.Int64
 }
 
-// noteSpans takes the memory of new spans. After each eighth of the limit, it halves the largest indexes until there is
-// room for another eighth.
+// noteSpans takes the memory of new spans. After each eighth of the limit, it halves the largest indexes until another
+// eighth fits.
 func (s *Store) noteSpans(added int64) {
 	m := &s.spans
 	step := m.limit / 8

@@ -66,10 +66,10 @@ func (d *depthLimit) sublevels() int64 {
 	return max(d.budget/d.largest, minSublevels)
 }
 
-// awaitRoom blocks until Pebble can take a batch of size bytes; see health.waitWhile for failures. A flush and a
-// compaction each hold about eight copies of a value. So where memory is scarcest, a batch that is about to cause a
+// awaitCapacity blocks until Pebble can take a batch of size bytes; see health.waitWhile for failures. A flush and
+// a compaction each hold about eight copies of a value. So where memory is scarcest, a batch that is about to cause a
 // flush also waits for compactions.
-func (s *Store) awaitRoom(size int, failures int64) error {
+func (s *Store) awaitCapacity(size int, failures int64) error {
 	h := s.health
 	h.waiters.Add(1)
 	defer h.waiters.Add(-1)

@@ -1,7 +1,7 @@
 package pebble
 
-// ShrinkCaches gives a store without engines caches that may grow: the values to a small part of the suite's keys,
-// and the heads to most of them. So writes use heads that were moved by a growth.
+// ShrinkCaches replaces the caches of a store without engines. The values may grow to a small part of the suite's
+// keys, and the heads to most of them. So writes use heads that were moved by a growth.
 func ShrinkCaches(s *Store) {
 	s.cache = newCache(8<<10, newHeads(16<<10))
 	s.cache.allowGrowth(24<<10+112<<10, 112<<10)

@@ -157,10 +157,10 @@ func (s *Store) foldLoop() {
 	}
 }
 
-// foldOldest waits until Pebble has room, and folds the engine that holds the oldest commit. That order also frees
-// the spill files, which engines share.
+// foldOldest waits until Pebble can take a batch, and folds the engine that holds the oldest commit. That order also
+// frees the spill files, which engines share.
 func (s *Store) foldOldest() error {
-	if err := s.awaitRoom(s.health.load.batchLimit(), noFailureLimit); err != nil {
+	if err := s.awaitCapacity(s.health.load.batchLimit(), noFailureLimit); err != nil {
 		return err
 	}
 	if err := s.enter(); err != nil {

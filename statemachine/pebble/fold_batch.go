@@ -128,7 +128,12 @@ func (f *fold) close() {
 // are replaced or deleted by the revision expired, and the unversioned records that are replaced at all.
 func (f *fold) chooseVersions(expired statemachine.Revision, limit int) {
 	size := f.batch.Len()
-	for len(f.marks) > 0 && (size < limit || f.end == f.start) && (f.end.commit < f.needed || f.end.revision < expired) {
+	for len(f.marks) > 0 {
+		isFull := size >= limit && f.end != f.start // Each fold takes at least one mark, or the sweep could starve it.
+		isDue := f.end.commit < f.needed || f.end.revision < expired
+		if isFull || !isDue {
+			return
+		}
 		m := f.marks[0]
 		words := int(m.versions-f.start.versions+63) / 64
 		f.omitted = append(f.omitted, make([]uint64, words-len(f.omitted))...)

@@ -7,7 +7,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 
-// A load gives every key of an engine a head. From then on, a key that has none and is not in the cache does not
+// A load adds a head for every key of an engine. From then on, a key that has none and is not in the cache does not
 // exist, so no write searches Pebble. That holds for each shard until it has to drop the head of a live key.
 
 // minHeadSearches is the fewest searches of Pebble by writes after which the heads are loaded. As for a filter, there
@@ -54,7 +54,7 @@ func (e *Engine) loadHeadsIfDue() error {
 	return e.loadHeads()
 }
 
-// loadHeads gives each live key a head. It stops early if they don't fit.
+// loadHeads adds a head for each live key. It stops early if they don't fit.
 func (e *Engine) loadHeads() error {
 	h := e.store.cache.heads
 	h.setLoading(true) // First, so that the scan sees every delete whose head was dropped.

@@ -14,7 +14,7 @@ type headShard struct {
 	sets         []headSet
 	homes, parts int
 	release      func()
-	// lost counts the heads of live keys that were dropped. Until then, the shard has all that it was given.
+	// lost counts the heads of live keys that were dropped. Until then, the shard has all that were added.
 	lost uint
 }
 

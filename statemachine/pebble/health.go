@@ -234,10 +234,12 @@ func (h *health) isBehind() bool {
 	return h.awaitsFlush() || h.sublevels.Load() >= h.stopSublevels.Load()
 }
 
-// stopsCommits reports whether commits have to wait. Pebble's state counts too, because foldUpTo makes room for them
+// stopsCommits reports whether commits have to wait. Pebble's state counts too, because foldUpTo lowers the load
 // without waiting for compactions, and even on a full disk.
 func (h *health) stopsCommits() bool {
-	return h.load.reaches(loadFull) || h.sublevels.Load() > h.stopSublevels.Load() || (h.failing.Load() && h.awaitsFlush())
+	isTooDeep := h.sublevels.Load() > h.stopSublevels.Load()
+	cannotFlush := h.failing.Load() && h.awaitsFlush()
+	return h.load.reaches(loadFull) || isTooDeep || cannotFlush
 }
 
 // noFailureLimit is a count of out-of-space failures that is never reached; see waitWhile.

@@ -56,5 +56,5 @@ func TestASnapshotIsReadWhileCommitsWaitForSpace(t *testing.T) {
 	snapshot, err := e.Image()
 	require.NoError(t, err)
 	require.NotEmpty(t, enginetest.Chunks(t, snapshot))
-	require.ErrorIs(t, e.store.Waits(), ErrNoSpace, "the snapshot has made no room for commits")
+	require.ErrorIs(t, e.store.Waits(), ErrNoSpace, "the snapshot has not let commits resume")
 }

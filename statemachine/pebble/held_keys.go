@@ -20,7 +20,7 @@ type heldKeys struct {
 // keyOverhead is about the memory of a held key besides its bytes.
 const keyOverhead = 48
 
-// add returns the number of a key, and gives it one if necessary.
+// add returns the number of a key, and assigns one if necessary.
 func (k *heldKeys) add(table heldTable, key []byte) uint32 {
 	if k.sets[table] == nil {
 		k.sets[table] = keyset.New[uint32]()

@@ -148,13 +148,13 @@ const closeBytes = 2 << 10
 func (r *logReader) read(h *held, v heldVersion) (_ heldRecord, held bool, err error) {
 	size, end := int(v.size), r.start+uint64(len(r.buf))
 	if v.start < r.start || v.start+uint64(size) > end {
-		room := size
+		capacity := size
 		if len(r.buf) > 0 && v.start >= r.start && v.start <= end+closeBytes {
-			room += min(2*len(r.buf), int(h.store.spill.pageBytes))
+			capacity += min(2*len(r.buf), int(h.store.spill.pageBytes))
 		}
-		r.buf, r.start = slices.Grow(r.buf[:0], room), v.start
+		r.buf, r.start = slices.Grow(r.buf[:0], capacity), v.start
 		for len(r.buf) < size {
-			n, err := h.readPage(r.buf[len(r.buf):room], r.start+uint64(len(r.buf)))
+			n, err := h.readPage(r.buf[len(r.buf):capacity], r.start+uint64(len(r.buf)))
 			if n == 0 {
 				return heldRecord{}, false, err
 			}
@@ -163,7 +163,8 @@ func (r *logReader) read(h *held, v heldVersion) (_ heldRecord, held bool, err e
 	}
 	record := r.buf[v.start-r.start:][:size]
 	if binary.LittleEndian.Uint32(record) != crc32.Checksum(record[4:], castagnoli) {
-		return heldRecord{}, false, fmt.Errorf("a held version of revision %d has a wrong checksum: %w", v.rev, errRecord)
+		err := fmt.Errorf("a held version of revision %d has a wrong checksum: %w", v.rev, errRecord)
+		return heldRecord{}, false, err
 	}
 	d := byteread.Reader{Rest: record[4:]}
 	key := d.Take(d.Uvarint())

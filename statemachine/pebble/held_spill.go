@@ -53,8 +53,8 @@ func removeSpillFiles(fs vfs.FS, dir string) {
 	}
 }
 
-// grow returns a page's data with room for n more bytes. An engine's first page grows in steps, because most engines
-// hold little.
+// grow returns a page's data with capacity for n more bytes. An engine's first page grows in steps, because most
+// engines hold little.
 func (s *spill) grow(data []byte, n int, first bool) []byte {
 	var grown []byte
 	if size := 2 * (len(data) + n); first && size < int(s.pageBytes) {
@@ -114,7 +114,8 @@ func (f *spillFile) use() bool {
 func (s *spill) create() *spillFile {
 	fs, dir := s.files.FS, s.files.dir
 	// Only folds free the files, and they need space for Pebble's tables.
-	if usage, err := fs.GetDiskUsage(dir); err == nil && usage.AvailBytes < plentyBytes+2*uint64(s.load.limits.fileBytes) {
+	needed := plentyBytes + 2*uint64(s.load.limits.fileBytes)
+	if usage, err := fs.GetDiskUsage(dir); err == nil && usage.AvailBytes < needed {
 		return nil
 	}
 	s.created++

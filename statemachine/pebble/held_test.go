@@ -53,7 +53,10 @@ func TestNoReadPassesCommitsToPebble(t *testing.T) {
 			require.NoError(t, err)
 			require.Equal(t, fmt.Sprint(rev), strings.TrimSpace(string(item.Value)))
 			var items, events, leased int
-			require.NoError(t, v.Range(statemachine.RangeOptions{}, func(statemachine.Item) bool { items++; return true }))
+			require.NoError(t, v.Range(statemachine.RangeOptions{}, func(statemachine.Item) bool {
+				items++
+				return true
+			}))
 			require.NoError(t, v.Events(1, func(statemachine.Event) bool { events++; return true }))
 			require.NoError(t, v.LeaseKeys(1, nil, func([]byte) bool { leased++; return true }))
 			count, _, err := v.CountPart(nil, nil)

@@ -28,7 +28,7 @@ type iteratorUse struct {
 	scope *cacheScope
 	// generation is the last value of Store.generation that it sees.
 	generation uint64
-	// forScans is set if each use gives it new bounds. An iterator for gets has those of the engine.
+	// forScans is set if each use sets new bounds. An iterator for gets has those of the engine.
 	forScans bool
 	// directory is a hash of the directory of its first get. The keys of one directory tend to be in the same tables.
 	directory uint32

@@ -283,7 +283,7 @@ func (r *restore) commit(batch *pebble.Batch) error {
 	}
 	defer batch.Reset()
 	s := r.engine.store
-	if err := s.awaitRoom(batch.Len(), s.health.failures.Load()); err != nil {
+	if err := s.awaitCapacity(batch.Len(), s.health.failures.Load()); err != nil {
 		return err
 	}
 	if err := r.engine.enter(); err != nil {

@@ -93,7 +93,8 @@ func FuzzVersion(f *testing.F) {
 			return
 		}
 		require.LessOrEqual(t, len(ev.Item.Value), len(record))
-		again, err := decodeVersion([]byte("k"), statemachine.Revision(mod), append(appendVersionHead(nil, &ev), ev.Item.Value...))
+		encoded := append(appendVersionHead(nil, &ev), ev.Item.Value...)
+		again, err := decodeVersion([]byte("k"), statemachine.Revision(mod), encoded)
 		require.NoError(t, err)
 		require.Equal(t, ev, again)
 	})

@@ -19,6 +19,8 @@ type churn struct {
 	model statemachine.Engine
 	// steps and scans are totals.
 	steps, scans int
+	// stored is set if all commits reach Pebble before each read.
+	stored bool
 }
 
 func newChurn(t *testing.T) *churn {
@@ -29,6 +31,27 @@ func newChurn(t *testing.T) *churn {
 	e, err := s.Engine(1, 1)
 	require.NoError(t, err)
 	return &churn{t: t, e: e, model: btree.New()}
+}
+
+// whileHeldAndStored runs a test for commits that the engine holds, and for those that Pebble has.
+func whileHeldAndStored(t *testing.T, test func(*testing.T, *churn)) {
+	t.Parallel()
+	for name, stored := range map[string]bool{"held": false, "stored": true} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c := newChurn(t)
+			c.stored = stored
+			test(t, c)
+		})
+	}
+}
+
+// store passes all commits to Pebble. It flushes only now and then, because each flush adds a table to every scan.
+func (c *churn) store() {
+	require.NoError(c.t, c.e.foldUpTo(allCommits, nil))
+	if c.scans%256 == 0 {
+		require.NoError(c.t, c.e.Flush())
+	}
 }
 
 // change puts and deletes keys in one revision.
@@ -50,6 +73,9 @@ func (c *churn) change(puts, deletes []string) {
 
 // read reads up to limit keys, some revisions behind, and then runs the searches that this has caused.
 func (c *churn) read(opts statemachine.RangeOptions, limit int, behind statemachine.Revision) {
+	if c.stored {
+		c.store()
+	}
 	rev := c.e.Revision() - min(behind, c.e.Revision()-1)
 	s := c.e.scan(c.e.scope, opts, rev)
 	var got, want []string
@@ -118,94 +144,94 @@ func TestAScanCostsWhatItReturns(t *testing.T) {
 		"a reader many searches behind": {key: ascending, burst: 5, live: 10, limit: 1, behind: 80},
 	} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			c := newChurn(t)
-			var live []string
-			for n := 0; n < 6000; {
-				var puts []string
-				for ; len(puts) < p.burst; n++ {
-					puts = append(puts, p.key(n))
+			whileHeldAndStored(t, func(t *testing.T, c *churn) {
+				var live []string
+				for n := 0; n < 6000; {
+					var puts []string
+					for ; len(puts) < p.burst; n++ {
+						puts = append(puts, p.key(n))
+					}
+					c.change(puts, nil)
+					live = append(live, puts...)
+					done := max(len(live)-p.live, 0)
+					c.change(nil, live[:done])
+					live = live[done:]
+					if p.sweep {
+						c.sweep()
+					}
+					opts := withPrefix("q/")
+					opts.Reverse = p.reverse
+					c.read(opts, p.limit, p.behind)
+					if n == 3000 {
+						c.meanSteps()
+					}
 				}
-				c.change(puts, nil)
-				live = append(live, puts...)
-				done := max(len(live)-p.live, 0)
-				c.change(nil, live[:done])
-				live = live[done:]
-				if p.sweep {
-					c.sweep()
-				}
-				opts := withPrefix("q/")
-				opts.Reverse = p.reverse
-				c.read(opts, p.limit, p.behind)
-				if n == 3000 {
-					c.meanSteps()
-				}
-			}
-			mean := c.meanSteps()
-			t.Log(mean)
-			require.Less(t, mean, 700) // Passing the deleted keys takes at least 4,500.
+				mean := c.meanSteps()
+				t.Log(mean)
+				require.Less(t, mean, 700) // Passing the deleted keys takes at least 4,500.
+			})
 		})
 	}
 }
 
 func TestManyQueuesStayCheap(t *testing.T) {
-	t.Parallel()
-	c := newChurn(t)
-	const queues, length = 400, 150
-	for q := range queues {
-		var keys []string
-		for n := range length {
-			keys = append(keys, fmt.Sprintf("%03d/%03d", q, n))
-		}
-		c.change(keys, nil)
-		c.change(nil, keys[:length-1])
-	}
-	for _, most := range []int{3 * length, 2 * seekSteps} {
+	whileHeldAndStored(t, func(t *testing.T, c *churn) {
+		const queues, length = 400, 150
 		for q := range queues {
-			c.read(withPrefix(fmt.Sprintf("%03d/", q)), 1, 0)
+			var keys []string
+			for n := range length {
+				keys = append(keys, fmt.Sprintf("%03d/%03d", q, n))
+			}
+			c.change(keys, nil)
+			c.change(nil, keys[:length-1])
 		}
-		require.Less(t, c.meanSteps(), most)
-	}
+		for _, most := range []int{3 * length, 2 * seekSteps} {
+			for q := range queues {
+				c.read(withPrefix(fmt.Sprintf("%03d/", q)), 1, 0)
+			}
+			require.Less(t, c.meanSteps(), most)
+		}
+	})
 }
 
 // TestAHotKeyDoesNotSlowAScan, in either direction, before and after its versions are swept.
 func TestAHotKeyDoesNotSlowAScan(t *testing.T) {
-	t.Parallel()
-	c := newChurn(t)
-	c.change([]string{"a", "z"}, nil)
-	for range 2000 {
-		c.change([]string{"hot", "hotter"}, nil)
-	}
-	for _, behind := range []statemachine.Revision{1000, 0, 0} {
-		for _, reverse := range []bool{false, true} {
-			opts := statemachine.RangeOptions{Reverse: reverse}
-			c.read(opts, 10, behind)
-			c.meanSteps()
-			c.read(opts, 10, behind)
-			require.Less(t, c.meanSteps(), slowScanSteps)
+	whileHeldAndStored(t, func(t *testing.T, c *churn) {
+		c.change([]string{"a", "z"}, nil)
+		for range 2000 {
+			c.change([]string{"hot", "hotter"}, nil)
 		}
-		if behind == 0 {
-			c.sweep()
+		for _, behind := range []statemachine.Revision{1000, 0, 0} {
+			for _, reverse := range []bool{false, true} {
+				opts := statemachine.RangeOptions{Reverse: reverse}
+				c.read(opts, 10, behind)
+				c.meanSteps()
+				c.read(opts, 10, behind)
+				require.Less(t, c.meanSteps(), slowScanSteps)
+			}
+			if behind == 0 {
+				c.sweep()
+			}
 		}
-	}
+	})
 }
 
 // TestAnOldReaderSkipsOlderDeletes: the gap is found after its revision, as after a restart.
 func TestAnOldReaderSkipsOlderDeletes(t *testing.T) {
-	t.Parallel()
-	c := newChurn(t)
-	for n := range 1000 {
-		key := []string{string(numberedKey(n))}
-		c.change(key, nil)
-		c.change(nil, key)
-	}
-	for range 10 {
-		c.change([]string{"other"}, nil)
-	}
-	c.read(statemachine.RangeOptions{}, 1, 5)
-	require.Greater(t, c.meanSteps(), 900)
-	c.read(statemachine.RangeOptions{}, 1, 5)
-	require.Less(t, c.meanSteps(), minGapSteps)
+	whileHeldAndStored(t, func(t *testing.T, c *churn) {
+		for n := range 1000 {
+			key := []string{string(numberedKey(n))}
+			c.change(key, nil)
+			c.change(nil, key)
+		}
+		for range 10 {
+			c.change([]string{"other"}, nil)
+		}
+		c.read(statemachine.RangeOptions{}, 1, 5)
+		require.Greater(t, c.meanSteps(), 900)
+		c.read(statemachine.RangeOptions{}, 1, 5)
+		require.Less(t, c.meanSteps(), minGapSteps)
+	})
 }
 
 // TestGapsStayWithinTheirMemory while a deleted range is filled again.

@@ -20,7 +20,8 @@ func TestTablesAreCompactedInSteps(t *testing.T) {
 	value := make([]byte, compactMemTables*memTable)
 	for i := range tables {
 		_, _ = rand.Read(value) // It never fails.
-		require.NoError(t, s.db.Set(e.ns.appendUnversionedKey(nil, heldAttributes, []byte{byte(i)}), value, pebble.NoSync))
+		key := e.ns.appendUnversionedKey(nil, heldAttributes, []byte{byte(i)})
+		require.NoError(t, s.db.Set(key, value, pebble.NoSync))
 		require.NoError(t, s.db.Flush())
 	}
 	require.NoError(t, e.compactTables())

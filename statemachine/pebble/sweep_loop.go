@@ -98,8 +98,8 @@ func (e *Engine) sweepStep() (more bool, err error) {
 	return e.fold(0)
 }
 
-// isDiskBusy reports whether the sweeper must wait, because it would take the room that the folds for commits need.
-// Those remove history too. The wait ends without further commits.
+// isDiskBusy reports whether the sweeper must wait, because it would delay the folds that commits need. Those remove
+// history too. The wait ends without further commits.
 func (h *health) isDiskBusy() bool {
 	// Pebble may keep its current memtable, and half as much in older ones, without flushing them.
 	memTable := h.stopBytes / stopMemTables

@@ -66,7 +66,7 @@ func (s heldSweep) put(t *testing.T, n int) {
 	}
 }
 
-func TestSweepingLeavesRoomForCommitsAndEndsWithoutThem(t *testing.T) {
+func TestSweepingDoesNotBlockCommitsAndEndsWithoutThem(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := holdSweep(t)
