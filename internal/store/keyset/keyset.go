@@ -2,170 +2,53 @@ package keyset
 
 import (
 	"bytes"
-	"encoding/binary"
-	"slices"
-
-	"github.com/google/btree"
 
 	"github.com/ledgerkv/ledgerkv/statemachine"
-)
-
-const (
-	// treeDegree is the B-tree's degree. Nodes hold up to 63 items.
-	treeDegree = 32
-	// A page is split once it has more than PageKeys keys, or two keys and more than pageBytes of them.
-	PageKeys  = 128
-	pageBytes = 16 << 10
 )
 
 // Set is a sorted set of keys, each with a small value. The keys that it returns are never nil and never change.
 // Changes need exclusive access.
 type Set[V any] struct {
-	pages *btree.BTreeG[pageRef[V]]
+	// index has each page under its low, or is nil while there has been only one. Its values are of type *page[V],
+	// which can't be declared here because the index has an index too.
+	index *Set[any]
+	// isIndex lifts the limit pageBytes. Otherwise large keys would need an endless chain of indexes.
+	isIndex bool
 	// last is the page with the highest keys. changed is that of the last change, since changes often come in order.
 	last, changed *page[V]
-}
-
-// pageRef repeats page.low, so that a search of the B-tree need not fetch the pages.
-type pageRef[V any] struct {
-	low  []byte
-	page *page[V]
-}
-
-// page has the keys from low up to the next page's. Only the first page, whose low is empty, can have no keys.
-type page[V any] struct {
-	low            []byte
-	previous, next *page[V]
-	// data is only appended to, so a key stays valid after its removal. used counts the bytes that keys refers to.
-	data []byte
-	used int
-	keys []extent[V]
-	// shared is the length of the common prefix of low and next.low. Every key between the two has that prefix.
-	shared int
-	// since is a revision after which no key in the page's range was created or deleted; see Set.Touch.
-	since statemachine.Revision
-}
-
-// extent locates a key in page.data.
-type extent[V any] struct {
-	value       V
-	start, size uint32
-	// hint is page.hint of the key. It decides most comparisons, which saves fetching the key from memory.
-	hint uint32
 }
 
 // New returns an empty set.
 func New[V any]() *Set[V] {
 	first := &page[V]{}
-	s := &Set[V]{last: first, changed: first}
-	s.pages = btree.NewG(treeDegree, func(a, b pageRef[V]) bool { return bytes.Compare(a.low, b.low) < 0 })
-	s.pages.ReplaceOrInsert(pageRef[V]{page: first})
-	return s
+	return &Set[V]{last: first, changed: first}
 }
 
-func (p *page[V]) key(i int) []byte {
-	start := int(p.keys[i].start)
-	end := start + int(p.keys[i].size)
-	return p.data[start:end:end]
-}
-
-// hint returns the four bytes of a key that follow the shared prefix, padded with zeros. A lower hint means a lower
-// key. REQUIRES: the key is in the page's range.
-func (p *page[V]) hint(key []byte) uint32 {
-	rest := key[p.shared:]
-	if len(rest) >= 4 {
-		return binary.BigEndian.Uint32(rest)
-	}
-	var padded [4]byte
-	copy(padded[:], rest)
-	return binary.BigEndian.Uint32(padded[:])
-}
-
-// updateHints must follow a change of the page's range.
-func (p *page[V]) updateHints() {
-	p.shared = 0
-	if p.next != nil {
-		for p.shared < len(p.low) && p.low[p.shared] == p.next.low[p.shared] {
-			p.shared++
-		}
-	}
-	for i := range p.keys {
-		p.keys[i].hint = p.hint(p.key(i))
-	}
-}
-
-// search returns the position of the first key that is not below key, and whether it is equal.
-// REQUIRES: the key is in the page's range.
-func (p *page[V]) search(key []byte) (int, bool) {
-	hint, keys := p.hint(key), p.keys
-	last := len(keys) - 1
-	if last < 0 || (keys[last].hint <= hint && bytes.Compare(p.key(last), key) < 0) {
-		return len(keys), false
-	}
-	// A scan is faster than a binary search here, because its cache misses overlap.
-	low := 0
-	for keys[low].hint < hint {
-		low++
-	}
-	high := low
-	for high <= last && keys[high].hint == hint {
-		high++
-	}
-	for low < high {
-		middle := (low + high) / 2
-		switch order := bytes.Compare(p.key(middle), key); {
-		case order == 0:
-			return middle, true
-		case order < 0:
-			low = middle + 1
-		default:
-			high = middle
-		}
-	}
-	return low, false
-}
-
-// fill replaces the page's keys with a copy of some of another page's, which may be the same one. If growing is set,
-// it leaves room for as many again.
-func (p *page[V]) fill(from page[V], first, end int, growing bool) {
-	p.used = 0
-	for _, e := range from.keys[first:end] {
-		p.used += int(e.size)
-	}
-	size, count := p.used, end-first
-	if growing {
-		size += min(size+size/count, pageBytes)
-		count += count + 1
-	}
-	p.data = make([]byte, 0, size)
-	p.keys = append(make([]extent[V], 0, count), from.keys[first:end]...)
-	for i := range p.keys {
-		p.keys[i].start = uint32(len(p.data))
-		p.data = append(p.data, from.key(first+i)...)
-	}
-}
-
-// insert puts a copy of a key at position i.
-func (p *page[V]) insert(i int, key []byte, value V) {
-	if p.data == nil || len(p.data)+len(key) > cap(p.data) { // It grows by half, where append would double it.
-		p.data = append(make([]byte, 0, len(p.data)+len(p.data)/2+len(key)), p.data...)
-	}
-	p.keys = slices.Insert(p.keys, i, extent[V]{value, uint32(len(p.data)), uint32(len(key)), p.hint(key)})
-	p.data = append(p.data, key...)
-	p.used += len(key)
-}
-
-// hasRoomFor reports whether the page stays within its limits with one more key. A single key may have any size.
-func (p *page[V]) hasRoomFor(key []byte) bool {
-	return len(p.keys) == 0 || (len(p.keys) < PageKeys && p.used+len(key) <= pageBytes)
-}
-
-func (s *Set[V]) pageOf(key []byte) (found *page[V]) {
-	s.pages.DescendLessOrEqual(pageRef[V]{low: key}, func(ref pageRef[V]) bool {
-		found = ref.page
+// fits reports whether a page stays within its limits with one more key. A single key may have any size.
+func (s *Set[V]) fits(p *page[V], key []byte) bool {
+	if p.len() == PageKeys {
 		return false
-	})
-	return found
+	}
+	return p.len() == 0 || s.isIndex || p.used+len(key) <= pageBytes
+}
+
+func (s *Set[V]) pageOf(key []byte) *page[V] {
+	if s.index == nil {
+		return s.last
+	}
+	return s.index.floor(key).(*page[V])
+}
+
+// floor returns the value of the highest key that is not above key. REQUIRES: the set has the empty key.
+func (s *Set[V]) floor(key []byte) V {
+	p := s.pageOf(key)
+	switch i, found := p.search(key); {
+	case found:
+		return p.value(i)
+	case i > 0:
+		return p.value(i - 1)
+	}
+	return p.previous.value(p.previous.len() - 1)
 }
 
 func (s *Set[V]) pageToChange(key []byte) *page[V] {
@@ -188,7 +71,7 @@ func (s *Set[V]) Get(key []byte) (value V, found bool) {
 	p := s.pageOf(key)
 	i, found := p.search(key)
 	if found {
-		value = p.keys[i].value
+		value = p.value(i)
 	}
 	return value, found
 }
@@ -197,13 +80,13 @@ func (s *Set[V]) Get(key []byte) (value V, found bool) {
 func (s *Set[V]) Add(key []byte, value V) V {
 	p := s.pageToChange(key)
 	i, found := p.search(key)
-	isHighest := p.next == nil && i == len(p.keys)
+	isHighest := i == p.len() && p.next == nil
 	switch {
 	case found:
-		return p.keys[i].value
+		return p.value(i)
 	case isHighest:
 		s.AddHighest(key, value)
-	case p.hasRoomFor(key):
+	case s.fits(p, key):
 		p.insert(i, key, value)
 	default:
 		p.insert(i, key, value)
@@ -217,31 +100,36 @@ func (s *Set[V]) Add(key []byte, value V) V {
 // descending keys would each start a page of their own.
 func (s *Set[V]) AddHighest(key []byte, value V) {
 	p := s.last
-	if !p.hasRoomFor(key) {
+	if !s.fits(p, key) {
 		p = s.insertAfter(p, key)
 		p.data = make([]byte, 0, min(p.previous.used, pageBytes))
-		p.keys = make([]extent[V], 0, PageKeys)
+		p.extents = make([]extent[V], 0, PageKeys)
 		p.previous.updateHints()
 	}
-	p.insert(len(p.keys), key, value)
+	p.insert(p.len(), key, value)
 }
 
 // split moves the upper half of a page to a new one. The half with the key at position added is likely to grow on.
 func (s *Set[V]) split(p *page[V], added int) {
-	half := len(p.keys) / 2
+	half := p.len() / 2
 	upper := s.insertAfter(p, p.key(half))
-	upper.fill(*p, half, len(p.keys), added >= half)
+	upper.fill(p, half, p.len(), added >= half)
 	upper.updateHints()
-	p.fill(*p, 0, half, added < half)
+	p.fill(p, 0, half, added < half)
 	p.updateHints()
 }
 
 // insertAfter adds an empty page for the keys from low on.
 func (s *Set[V]) insertAfter(p *page[V], low []byte) *page[V] {
+	if s.index == nil {
+		s.index = New[any]()
+		s.index.isIndex = true
+		s.index.Add(nil, p)
+	}
 	upper := &page[V]{low: bytes.Clone(low), previous: p, next: p.next, since: p.since}
 	p.next = upper
 	s.relink(upper)
-	s.pages.ReplaceOrInsert(pageRef[V]{upper.low, upper})
+	s.index.Add(upper.low, upper)
 	return upper
 }
 
@@ -261,18 +149,34 @@ func (s *Set[V]) Remove(key []byte) {
 	if !found {
 		return
 	}
-	p.keys = slices.Delete(p.keys, i, i+1)
-	p.used -= len(key)
+	p.remove(i)
 	switch {
-	case len(p.keys) == 0 && p.previous != nil:
-		s.pages.Delete(pageRef[V]{low: p.low})
-		s.changed = p.previous
-		s.changed.next = p.next
-		s.changed.since = max(s.changed.since, p.since)
-		s.relink(s.changed)
-		s.changed.updateHints()
+	case p.previous != nil && (p.len() == 0 || areSparse(p, p.previous)):
+		s.join(p.previous)
+	case p.next != nil && areSparse(p, p.next):
+		s.join(p)
 	case p.used < len(p.data)/2:
-		p.fill(*p, 0, len(p.keys), false)
+		p.fill(p, 0, p.len(), false)
+	}
+}
+
+// areSparse reports whether two pages fill at most a quarter of one. They would then be mostly overhead.
+func areSparse[V any](p, q *page[V]) bool {
+	return p.len() <= PageKeys/4 && p.len()+q.len() <= PageKeys/4 && p.used+q.used <= pageBytes/4
+}
+
+// join moves the keys and the range of the next page to p.
+func (s *Set[V]) join(p *page[V]) {
+	upper := p.next
+	s.index.Remove(upper.low)
+	s.changed = p
+	p.next = upper.next
+	p.since = max(p.since, upper.since)
+	s.relink(p)
+	p.updateHints()
+	for i := range upper.len() {
+		key, value := upper.at(i)
+		p.insert(p.len(), key, value)
 	}
 }
 
@@ -280,8 +184,8 @@ func (s *Set[V]) Remove(key []byte) {
 func (s *Set[V]) Ascend(from []byte, visit func(key []byte, value V) bool) {
 	p := s.pageOf(from)
 	for i, _ := p.search(from); p != nil; p, i = p.next, 0 {
-		for ; i < len(p.keys); i++ {
-			if !visit(p.key(i), p.keys[i].value) {
+		for ; i < p.len(); i++ {
+			if !visit(p.at(i)) {
 				return
 			}
 		}
@@ -291,14 +195,14 @@ func (s *Set[V]) Ascend(from []byte, visit func(key []byte, value V) bool) {
 // Descend calls visit for the keys below the given one, or for all if that is nil, until it returns false.
 func (s *Set[V]) Descend(below []byte, visit func(key []byte, value V) bool) {
 	p := s.last
-	end := len(p.keys)
+	end := p.len()
 	if below != nil {
 		p = s.pageOf(below)
 		end, _ = p.search(below)
 	}
 	for {
 		for i := end - 1; i >= 0; i-- {
-			if !visit(p.key(i), p.keys[i].value) {
+			if !visit(p.at(i)) {
 				return
 			}
 		}
@@ -306,6 +210,6 @@ func (s *Set[V]) Descend(below []byte, visit func(key []byte, value V) bool) {
 		if p == nil {
 			return
 		}
-		end = len(p.keys)
+		end = p.len()
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"math/rand/v2"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -62,5 +63,63 @@ func compareKeySet(t *testing.T, format func(int) string) {
 		set.Descend(nil, collect)
 		slices.Reverse(found)
 		require.Equal(t, sorted, found)
+	}
+}
+
+func countPages[V any](s *Set[V]) (pages int) {
+	for p := s.last; p != nil; p = p.previous {
+		pages++
+	}
+	return pages
+}
+
+// The keys need an index of three levels. Removing most of them, in any order, leaves few pages at each level.
+func TestALargeSetShrinksWithItsKeys(t *testing.T) {
+	const keys, kept = 30_000, 100
+	key := func(n int) []byte { return fmt.Appendf(nil, "key/%07d%s", n, strings.Repeat("x", n%2*1000)) }
+	shuffled := rand.New(rand.NewPCG(3, 4)).Perm(keys)
+	for name, nth := range map[string]func(int) int{
+		"ascending":  func(i int) int { return i },
+		"descending": func(i int) int { return keys - 1 - i },
+		"random":     func(i int) int { return shuffled[i] },
+	} {
+		set := New[int]()
+		for i := range keys {
+			set.Add(key(nth(i)), nth(i))
+		}
+		require.NotNil(t, set.index.index, name)
+		for i := range keys {
+			if n := nth(i); n%kept != 0 {
+				set.Remove(key(n))
+			}
+		}
+		for n := range keys {
+			value, found := set.Get(key(n))
+			if found != (n%kept == 0) || (found && value != n) {
+				t.Fatalf("%s: key %d has %d, %v", name, n, value, found)
+			}
+		}
+		require.Less(t, countPages(set), keys/kept/8, name)
+		require.Less(t, countPages(set.index), 4, name)
+	}
+}
+
+func TestKeysLargerThanAPageNeedFewIndexes(t *testing.T) {
+	set := New[int]()
+	for n := range 2 * PageKeys {
+		set.Add(fmt.Append(nil, strings.Repeat("x", pageBytes), n), n)
+	}
+	require.Nil(t, set.index.index.index)
+}
+
+func BenchmarkAdd(b *testing.B) {
+	var key []byte
+	set := New[uint32]()
+	for i := uint32(0); b.Loop(); i++ {
+		if i%250_000 == 0 {
+			set = New[uint32]()
+		}
+		key = strconv.AppendUint(append(key[:0], "table/"...), uint64(i*2654435761), 16)
+		set.Add(key, i)
 	}
 }

@@ -14,7 +14,7 @@ type Run struct {
 // FirstRun returns the run of at most maxPages with which [from, to) begins. REQUIRES: the range is not empty.
 func (s *Set[V]) FirstRun(from, to []byte, revision statemachine.Revision, maxPages int) Run {
 	last := s.last
-	inLast := len(last.keys)
+	inLast := last.len()
 	if to != nil {
 		last = s.pageOf(to)
 		inLast, _ = last.search(to)
@@ -23,7 +23,7 @@ func (s *Set[V]) FirstRun(from, to []byte, revision statemachine.Revision, maxPa
 	before, _ := p.search(from)
 	run := Run{Changed: p.since > revision, Keys: -before}
 	for pages := 1; p != last; pages++ {
-		run.Keys += len(p.keys)
+		run.Keys += p.len()
 		p = p.next
 		if pages == maxPages || (p.since > revision) != run.Changed {
 			run.End = p.low
