@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"sync"
+	"sync/atomic"
 )
 
 // maxHeadParts is how many times its first size a shard of heads may have.
@@ -17,6 +18,8 @@ type heads struct {
 	salt [16]byte
 	// homes is headShard.homes.
 	homes int
+	// used is set before the first head is added.
+	used atomic.Bool
 
 	mu sync.Mutex
 	// shards are used only under the mutex, because their memory is freed when they grow, and with the struct.
@@ -102,6 +105,9 @@ func (h *heads) keep(k *headKey, latest *keyHead) {
 
 // store is keep. REQUIRES: mu.
 func (h *heads) store(k *headKey, latest *keyHead) {
+	if !h.used.Load() {
+		h.used.Store(true)
+	}
 	s := &h.shards[k.shard]
 	var buf [5 * binary.MaxVarintLen64]byte
 	size := len(appendHeadBody(buf[:0], latest))

@@ -103,3 +103,14 @@ func TestLoadedHeadsAgreeWithTheModel(t *testing.T) {
 		}
 	}
 }
+
+func TestHeadsThatAreLoadedBeforeAnyEvictionAreUsed(t *testing.T) {
+	t.Parallel()
+	e := tinyCacheEngine(t, 32<<10)
+	changeKeys(t, e, 0, 10, true)
+	require.NoError(t, e.Close())
+	e, err := e.store.Engine(1, 1)
+	require.NoError(t, err)
+	require.NoError(t, e.loadHeads())
+	requireVersions(t, e.Begin().(*batch), [][]byte{numberedKey(1)}, 2)
+}
