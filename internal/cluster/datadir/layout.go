@@ -41,7 +41,7 @@ const (
 	// the old one's checksum chain.
 	Incarnation = 1
 	// HighestFormat is the highest entry format that this release supports.
-	HighestFormat = 9
+	HighestFormat = 10
 	// BaseFormat is the highest entry format that the previous release supports. No older release can be a member, so
 	// a leader activates this format without asking, and that rules out no supported downgrade.
 	BaseFormat = 9

@@ -51,7 +51,7 @@ func wholeGroups(readers []*archive.Reader) (groups []archivedGroup) {
 func groupsAtRevision(
 	ctx context.Context, series *archive.Series, store *archive.Reader, revision model.Revision,
 ) ([]archivedGroup, error) {
-	next, err := findEntryAfter(ctx, store, revision)
+	next, part, err := findEntryAfter(ctx, store, revision)
 	if err != nil {
 		return nil, err
 	}
@@ -71,26 +71,29 @@ func groupsAtRevision(
 		return nil, fmt.Errorf("kv: restoring all groups to the time of revision %d: %w", revision, err)
 	}
 	groups := slices.DeleteFunc(wholeGroups(readers), func(g archivedGroup) bool { return g.Name == store.Name })
-	groups = append(groups, archivedGroup{Reader: store, before: next.ID.Index})
+	groups = append(groups, archivedGroup{Reader: store, before: next.ID.Index, part: part})
 	slices.SortFunc(groups, func(a, b archivedGroup) int { return cmp.Compare(a.ID, b.ID) })
 	return groups, nil
 }
 
 // findEntryAfter replays a store on a temporary engine, and returns the first entry that takes it past
-// a revision. If there is none, the result has the index 0 and the time of the last entry.
-func findEntryAfter(ctx context.Context, r *archive.Reader, revision model.Revision) (ledger.Tip, error) {
+// a revision. If there is none, the result has the index 0 and the time of the last entry. If the revision is inside a
+// pack, part has its puts up to there.
+func findEntryAfter(
+	ctx context.Context, r *archive.Reader, revision model.Revision,
+) (next ledger.Tip, part []byte, err error) {
 	store, err := replay.FromArchive(ctx, r)
 	if err != nil {
-		return ledger.Tip{}, err
+		return ledger.Tip{}, nil, err
 	}
 	defer store.Close()
 	next, reached := ledger.Tip{Time: r.Base.LogTime}, store.Revision()
 	for record, err := range store.Records(ctx) {
 		if err == nil {
-			err = store.Step(record)
+			part, err = store.StepTo(record, revision)
 		}
 		if err != nil {
-			return next, &groupError{r.Name, entryTime(next.Time), err}
+			return next, nil, &groupError{r.Name, entryTime(next.Time), err}
 		}
 		next.Time = record.Time
 		if store.Revision() > revision {
@@ -99,15 +102,18 @@ func findEntryAfter(ctx context.Context, r *archive.Reader, revision model.Revis
 		}
 		reached = store.Revision()
 	}
+	if part != nil {
+		return next, part, nil
+	}
 	if reached < revision && revision < store.Revision() && !kvmachine.Gaps(store.Machine).Has(revision) {
-		return next, fmt.Errorf(
+		return next, nil, fmt.Errorf(
 			"%w: revision %d of store %q is inside a transaction with several revisions, as an import writes them; "+
 				"restore to revision %d before it, or %d after it",
 			archive.ErrOutOfRange, revision, r.Name, reached, store.Revision())
 	}
 	if reached != revision {
-		return next, fmt.Errorf("%w: store %q never had revision %d; the one before is %d",
+		return next, nil, fmt.Errorf("%w: store %q never had revision %d; the one before is %d",
 			archive.ErrOutOfRange, r.Name, revision, reached)
 	}
-	return next, nil
+	return next, nil, nil
 }

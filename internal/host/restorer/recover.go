@@ -119,7 +119,7 @@ func (e *machineEvidence) read(ctx context.Context, nodeDir string, id node.Grou
 		}
 		e.hasEntries, e.hasCommand = true, e.hasCommand || kvmachine.IsCommand(rec.Body)
 		if rec.ID.Index > snapshotEnd && !time.Unix(0, rec.Time).After(e.written) {
-			revision = max(revision+1, kvmachine.RaisesTo(rec.Body))
+			revision = max(revision+kvmachine.MostRevisions(rec.Body), kvmachine.RaisesTo(rec.Body))
 		}
 		return ctx.Err()
 	})

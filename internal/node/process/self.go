@@ -81,5 +81,20 @@ func (me *Self) ClusterFile() *identity.File { return me.File.Load() }
 // HasCatalog reports whether the cluster file records that the cluster has a catalog.
 func (me *Self) HasCatalog() bool { return me.ClusterFile().Catalog != nil }
 
+// FormedCluster reports whether this process is one of those that have formed a new cluster, and not from a backup.
+func (me *Self) FormedCluster() bool {
+	f := me.ClusterFile()
+	switch {
+	case !me.StartedEmpty, me.Term.Load() != 0, f.Timeline != 0:
+		return false
+	case me.State() == StateFounder:
+		return true
+	case f.Catalog == nil || !f.Catalog.Empty:
+		return false
+	}
+	self, _ := f.Catalog.Members.Member(*me.ID.Load()) // Seeds form a cluster through its catalog.
+	return self.Directory == f.Directory
+}
+
 // HasRejoined reports whether the node has an ID for a directory that replaces a lost one.
 func (me *Self) HasRejoined() bool { return *me.ID.Load() != me.name }

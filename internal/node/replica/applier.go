@@ -315,7 +315,7 @@ func (s *applyState) completeBatch(b *applyBuffers, last raft.Index) {
 		default:
 			out := w.Proposed()
 			if b.records[i].Kind == raft.KindData {
-				out.Result = b.results[result]
+				out.Result = w.Pending.OwnResult(b.results[result])
 			}
 			w.Pending.Complete(out, nil)
 		}

@@ -14,9 +14,9 @@ import (
 )
 
 // An entry's format is set by the last Format entry before it (docs/internals/format.md, "Format entries"). A leader
-// appends one for the base format by itself (format_base.go). It appends one for a newer format on request, and only if
-// every member has announced support for it. From then on only nodes that support it are added, so every member can
-// read every entry.
+// appends one for the base format by itself (format_base.go). It appends one for a newer format on request or in a new
+// cluster, and only if every member has announced support for it. From then on only nodes that support it are added, so
+// every member can read every entry.
 
 // Format returns the active entry format, as of the last entry that this replica knows to be committed.
 func (g *Group) Format() uint32 { return g.current().r.CommittedFormat() }

@@ -196,7 +196,7 @@ type (
 		at   raft.Restart
 		ages string
 	}
-	// reachBaseFormat has a quiet replica ask again for the base format.
+	// reachBaseFormat has a quiet leader try again to raise its format.
 	reachBaseFormat struct{}
 	// runMaintainer calls one Maintainer, and runMaintainers all of them.
 	runMaintainer  struct{ slot int }

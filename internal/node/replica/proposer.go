@@ -39,9 +39,11 @@ type proposer struct {
 	holdUntil uint64
 	// gatherUntil is when the queued proposals stop gathering, or 0 if they have not begun to.
 	gatherUntil raft.Monotonic
-	timer       request.BatchTimer
-	sequences   request.SequenceTips
-	entries     []raft.Entry // scratch
+	// packs are ascending by index.
+	packs     []packInFlight
+	timer     request.BatchTimer
+	sequences request.SequenceTips
+	entries   []raft.Entry // scratch
 }
 
 // publishWaiters hands the proposals that were just appended to the applier.
@@ -74,19 +76,21 @@ func (pr *proposer) take(now raft.Monotonic) (more bool) {
 	pr.gatherUntil = 0
 	pr.r.driver.maintenance.joinWrite()
 	room, largest := max(turnBytes, uint64(pr.queue.FirstSize())), uint32(math.MaxUint32)
+	packs := pr.activePacker()
 	if pr.ledger.Room(0) < math.MaxInt64 { // the disk is full
 		// A record that does not fit into the rest of a segment wastes that rest, so the usable
 		// space depends on the largest record. A larger one that arrives from now on waits for the
 		// next turn.
 		largest = pr.queue.LargestRecord()
 		room = min(room, pr.ledger.Room(largest))
+		packs = nil // A pack would be such a record.
 	}
 	pr.queue.Appending.Lock()
 	defer pr.queue.Appending.Unlock()
 	batch := pr.queue.Take(room, largest)
 	if len(batch) > 0 {
 		if inOrder := pr.refuseOutOfOrder(batch); len(inOrder) > 0 {
-			pr.propose(inOrder)
+			pr.proposePacked(inOrder, packs)
 		}
 		return !pr.queue.Empty()
 	}
@@ -109,19 +113,16 @@ func (pr *proposer) noteAck(from raft.NodeID, last raft.Index) {
 }
 
 // propose proposes one batch and appends it to the tail. REQUIRES: the core has no output.
-func (pr *proposer) propose(batch []*request.Pending) {
-	pr.entries = pr.entries[:0]
+func (pr *proposer) propose(batch []*request.Pending) { pr.proposePacked(batch, nil) }
+
+// proposePacked is propose, and lets the proposals share entries unless packs is nil.
+func (pr *proposer) proposePacked(batch []*request.Pending, packs packer) {
+	buffers := sparePackBuffers.Get().(*packBuffers)
+	defer buffers.release()
+	pr.addEntries(batch, packs, buffers)
 	pr.holdUntil = 0 // callers that don't wait for a quorum are back before the commit
-	for _, p := range batch {
-		pr.entries = p.AppendEntries(pr.entries)
-		if p.RemoteCaller != nil {
-			pr.forwardedTo = uint64(pr.ledger.Last().Index) + uint64(len(pr.entries))
-			from, _ := p.RemoteCaller.Origin()
-			pr.forwarders[from] = raft.Index(pr.forwardedTo)
-		}
-		if p.Ack != model.AckLeader {
-			pr.holdUntil = pr.r.Node.syncer.Turns.Load() + holdTurns
-		}
+	if slices.ContainsFunc(batch, func(p *request.Pending) bool { return p.Ack != model.AckLeader }) {
+		pr.holdUntil = pr.r.Node.syncer.Turns.Load() + holdTurns
 	}
 	propose := (*raft.Core).ProposeAsync
 	if pr.awaitsQuorum() {
@@ -143,6 +144,15 @@ func (pr *proposer) propose(batch []*request.Pending) {
 	pr.timer.Begin(batch, pr.ledger.Last().Index+raft.Index(len(pr.entries)))
 	if !pr.driver.takeOutput(nil, batch) { // the replica has stopped, and nothing of the batch has left it
 		request.FailAll(batch, pr.r.Failure.Load())
+	}
+}
+
+// noteForwarder records that the last of pr.entries has a proposal, if a follower has forwarded that.
+func (pr *proposer) noteForwarder(p *request.Pending) {
+	if p.RemoteCaller != nil {
+		pr.forwardedTo = uint64(pr.ledger.Last().Index) + uint64(len(pr.entries))
+		from, _ := p.RemoteCaller.Origin()
+		pr.forwarders[from] = raft.Index(pr.forwardedTo)
 	}
 }
 

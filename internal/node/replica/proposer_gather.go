@@ -23,7 +23,7 @@ func (pr *proposer) awaitsLargerBatch(now raft.Monotonic) bool {
 	return pr.gathers(now) || pr.holdBack()
 }
 
-// gathers keeps callers together. The queued proposals wait while more entries than they are in flight, and then until
+// gathers keeps callers together. The queued proposals wait while more than they are in flight, and then until
 // the callers that were answered have woken up, because most of them write again at once. A lone writer
 // waits only behind entries that it has not waited for.
 //
@@ -54,14 +54,14 @@ func (pr *proposer) gatherDue(now raft.Monotonic) raft.Monotonic {
 	return raft.Forever
 }
 
-// inFlight returns the number of entries that the next batch waits for: those that are not applied yet.
+// inFlight returns the number of proposals that the next batch waits for: those that are not applied yet.
 func (pr *proposer) inFlight() uint64 {
 	last, done := uint64(pr.ledger.Last().Index), pr.progress.applied.Load()
 	if done < last && (!pr.awaitsQuorum() || !pr.quorumIsNear()) {
 		// Waiting for the peers would add to each write's latency. The next flush can't begin before this one ends.
 		done = max(pr.progress.synced.Load(), pr.progress.commit.Load())
 	}
-	return last - min(last, done)
+	return pr.proposalsAfter(done)
 }
 
 // awaitsQuorum reports whether a caller of the last batch waits for its commit.

@@ -119,7 +119,8 @@ func newDriver(r *Replica, core *raft.Core, ages *ageTracker) *driver {
 		exact:   exactTrims{progress: p}}
 	d.members = memberChanges{r: r, node: n, driver: d, core: core, ledger: l}
 	d.lostLeaders = leaderLosses{r: r, members: &d.members}
-	d.format = formatState{r: r, driver: d, core: core, ledger: l, proposer: &d.proposer}
+	d.format = formatState{r: r, driver: d, core: core, ledger: l, proposer: &d.proposer,
+		isNew: l.Last().Index == 0}
 	d.trust = memberTrust{node: n, log: r.Log, configuration: &r.configuration, status: &r.status}
 	d.maintenance.init(r, d)
 	d.loss = newLossWatch(r, core)
@@ -397,11 +398,7 @@ func (d *driver) append(entries []raft.Entry, records []ledger.Record, batch []*
 			return err
 		}
 		if len(batch) > 0 {
-			at := request.Place{Position: written.Position, Length: written.Length}
-			if wasLast := batch[0].NotePlace(at); wasLast {
-				d.proposer.register(request.Waiter{At: e.ID, Place: at, Pending: batch[0]})
-				batch = batch[1:]
-			}
+			batch = d.proposer.registerEntry(batch, e.ID, request.Place{Position: written.Position, Length: written.Length})
 		}
 	}
 	d.proposer.publishWaiters()
@@ -427,6 +424,7 @@ func (d *driver) publish(out *raft.Output) {
 	if wasLeading && !d.leading {
 		d.proposer.requeueLeaderAcks()
 		clear(d.proposer.forwarders)
+		d.proposer.packs = nil
 		// This comes after the new role is published, so that an offer that still saw the old one is
 		// cancelled, too.
 		d.r.Node.snapshots.tell(cancelOffers{d.r})

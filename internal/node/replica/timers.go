@@ -118,7 +118,7 @@ func (o *raftLoop) checkIdleLogs() {
 		r.driver.retention.ages.update()
 		r.driver.retention.spares.check(r, o.idleCheckedAt)
 		r.driver.retention.cleanup.check(o.idleCheckedAt)
-		if !r.driver.active && r.driver.format.belowBase() { // A quiet follower has no turn in which to ask again.
+		if !r.driver.active && r.driver.format.dueFormat() != 0 { // A quiet leader has no turn in which to try again.
 			r.tell(reachBaseFormat{})
 		}
 		opts := r.driver.retention.opts

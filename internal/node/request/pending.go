@@ -25,6 +25,8 @@ type Pending struct {
 	crc  uint64
 	// Batch has the bodies and checksums of a proposal with several entries; nil for one.
 	Batch *Batch
+	// share is set once the proposal is in a pack. The first one then has the pack's crc.
+	share share
 	// Order is set for an asynchronous append.
 	Order Order
 	// Sequence is the local sequence that the proposal belongs to, or nil.

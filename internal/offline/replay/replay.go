@@ -8,6 +8,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/cluster/apply"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
+	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/raft"
 	"github.com/ledgerkv/ledgerkv/statemachine"
@@ -128,6 +129,19 @@ func (s *Store) Records(ctx context.Context) iter.Seq2[*ledger.Record, error] {
 func (s *Store) Step(record *ledger.Record) (err error) {
 	s.format, err = apply.Replay(s.Machine, s.format, *record)
 	return s.scratch.explain(err)
+}
+
+// StepTo is Step. If the record is a pack that passes a revision, it also returns an entry with the puts up to there.
+func (s *Store) StepTo(record *ledger.Record, revision model.Revision) (part []byte, err error) {
+	if record.Kind != raft.KindData || s.Revision() >= revision || !kvmachine.IsPack(record.Body) {
+		return nil, s.Step(record)
+	}
+	entries, _ := apply.Entries(nil, []ledger.Record{*record}, s.format, record.ID.Index)
+	results := make([]statemachine.Result, 1)
+	if err := s.Apply(entries, record.ID.Index, results); err != nil || s.Revision() <= revision {
+		return nil, s.scratch.explain(err)
+	}
+	return kvmachine.PackUpTo(record.Body, results[0], revision), nil
 }
 
 // Run applies the records until stop returns true for the next one, or there are no more.

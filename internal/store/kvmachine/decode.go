@@ -41,6 +41,8 @@ type command struct {
 	// member and settings are those of an entry that records a member's settings.
 	member   string
 	settings MemberSettings
+	// puts are the entries in a pack. The next pack reuses the slice.
+	puts [][]byte
 	// appends and stream are those of the cursor that read the command.
 	appends bool
 	stream  string
@@ -108,6 +110,11 @@ func (c *command) decode(body []byte, format uint32) (err error) {
 		} else {
 			c.moved = r.moveCommand()
 		}
+	case commandPack:
+		if format < FormatPacks {
+			return unsupported("command", "expected a kind that entry format %d knows, found %d", max(format, 1), c.kind)
+		}
+		c.puts = r.packCommand(c, c.puts[:0])
 	default:
 		return unsupported("command", "expected a kind that this format knows, found %d", c.kind)
 	}
@@ -126,7 +133,7 @@ func (c *command) decode(body []byte, format uint32) (err error) {
 func (c *command) validate() error {
 	switch c.kind {
 	case commandGrant, commandRenew, commandRevoke, commandClock, commandAccess, commandIndex, commandSettings,
-		commandCopy, commandMove, commandConsumed:
+		commandCopy, commandMove, commandConsumed, commandPack:
 		return nil
 	case commandCompact:
 		return ValidateCompact(c.revision)

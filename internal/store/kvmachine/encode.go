@@ -29,6 +29,7 @@ const (
 	commandMove        = 26
 	commandConsumed    = 27
 	commandRevival     = 28
+	commandPack        = 29
 
 	putHeaderSize         = 16     // kind, flags, key length 2, value length 4, lease 8
 	keyHeaderSize         = 8      // kind, 0, key length 2, 0 (4); delete and get

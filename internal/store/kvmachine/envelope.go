@@ -45,6 +45,8 @@ const (
 	FormatMoves = 8
 	// FormatExactLeases adds clockError to deadlines, counts only new keys against a lease, and adds revivals.
 	FormatExactLeases = 8
+	// FormatPacks lets several puts share an entry.
+	FormatPacks = 10
 )
 
 // appendEnvelope starts an entry whose command, appended by the caller, has commandSize bytes.

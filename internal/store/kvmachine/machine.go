@@ -30,9 +30,10 @@ import (
 //	renewal               Data: MissingLeases, nil if all exist
 //	delete                Data: nil if there was nothing, else Deleted, or DeletedPart if more keys are left
 //	transaction           Data: *model.TxnResult, or ErrUncertain if there was no memory for it
+//	pack                  Data: []statemachine.Result, with that of each put
 //	refused               Data: *model.InvalidError or *model.RevisionError, or ErrBusy for an append
 //
-// A transaction that has no waiting caller (Entry.Unheard) has no Data.
+// A transaction or a pack that has no waiting caller (Entry.Unheard) has no Data.
 type Machine struct {
 	engine statemachine.Engine
 	// changing is a lock that Apply and Restore hold, for readers that need a consistent view of
@@ -192,11 +193,11 @@ func (m *Machine) apply(entries []statemachine.Entry, applied statemachine.Index
 		streams: m.streams, machine: m,
 	}
 	s.prefetcher, _ = m.engine.(prefetcher)
-	spare := spareTxns.Get().(*model.Txn)
-	s.command.txn = *spare
+	spare := spareCommands.Get().(*spareCommand)
+	s.command.txn, s.command.puts = spare.txn, spare.puts
 	defer func() {
-		*spare = s.command.txn
-		spareTxns.Put(spare)
+		spare.txn, spare.puts = s.command.txn, s.command.puts
+		spareCommands.Put(spare)
 	}()
 	for i := range entries {
 		if i%prefetchEntries == 0 {
@@ -219,8 +220,13 @@ func (m *Machine) apply(entries []statemachine.Entry, applied statemachine.Index
 	return m.commit(&s, applied)
 }
 
-// spareTxns keeps the slices of decoded transactions between batches. They are several times as large as their entry.
-var spareTxns = sync.Pool{New: func() any { return new(model.Txn) }}
+// spareCommand keeps the slices of decoded commands between batches. They can be several times as large as their entry.
+type spareCommand struct {
+	txn  model.Txn
+	puts [][]byte
+}
+
+var spareCommands = sync.Pool{New: func() any { return new(spareCommand) }}
 
 // commit commits the batch.
 func (m *Machine) commit(s *applier, applied statemachine.Index) error {

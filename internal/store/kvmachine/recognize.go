@@ -1,6 +1,8 @@
 package kvmachine
 
 import (
+	"slices"
+
 	"github.com/ledgerkv/ledgerkv/internal/node/config"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -19,6 +21,31 @@ func IsSettings(body []byte) bool { return hasKind(body, commandSettings) }
 
 // IsTxn reports whether an entry is a transaction.
 func IsTxn(body []byte) bool { return hasKind(body, commandTxn) }
+
+// IsPack reports whether an entry holds several puts.
+func IsPack(body []byte) bool { return hasKind(body, commandPack) }
+
+// MostRevisions returns how many revisions an entry takes at most, unless it raises the revision.
+func MostRevisions(body []byte) model.Revision {
+	var c command
+	if c.decode(body, config.HighestFormat) != nil {
+		return 1
+	}
+	return model.Revision(max(len(c.puts), 1+nextRevisions(&c.txn)))
+}
+
+// nextRevisions counts the operations that begin another revision, in all branches.
+func nextRevisions(txn *model.Txn) (n int) {
+	for _, op := range slices.Concat(txn.Success, txn.Failure) {
+		switch op.Kind {
+		case model.OpNextRevision:
+			n++
+		case model.OpTxn:
+			n += nextRevisions(op.Txn)
+		}
+	}
+	return n
+}
 
 func hasKind(body []byte, kind uint8) bool {
 	var c command

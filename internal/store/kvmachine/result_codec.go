@@ -8,6 +8,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
 	"github.com/ledgerkv/ledgerkv/internal/api/limits/kvlimit"
 	"github.com/ledgerkv/ledgerkv/kv/model"
+	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 
 // Results of entries, as snapshots and messages between nodes hold them (docs/internals/format/commands.md, "KV
@@ -54,6 +55,8 @@ func appendResult(dst []byte, data any) []byte {
 	begin := func(kind uint8) []byte { return append(dst, resultVersion, kind, 0, 0) }
 	switch data := data.(type) {
 	case nil:
+		return dst
+	case []statemachine.Result: // Only a program that appends a pack itself gets this. It learns the revision.
 		return dst
 	case Deleted:
 		return binary.LittleEndian.AppendUint64(begin(resultDeleted), uint64(data))

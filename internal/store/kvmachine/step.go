@@ -36,6 +36,8 @@ type applier struct {
 	streams      *streamTable
 	// entry is the one that is being applied.
 	entry *statemachine.Entry
+	// packed is that entry while it is a put of a pack.
+	packed statemachine.Entry
 	// revision and compacted are those of the store after the last applied entry.
 	revision  statemachine.Revision
 	compacted statemachine.Revision
@@ -71,6 +73,8 @@ func (s *applier) apply(e *statemachine.Entry, result *statemachine.Result) (err
 	revision, data := s.revision, any(nil)
 	if refusal := c.decode(e.Body, e.Format); refusal != nil {
 		data = refusal
+	} else if c.kind == commandPack {
+		return s.applyPack(e, result)
 	} else if version := s.access.Load().Version; c.session.Allowed > 0 && c.session.Allowed != version+1 {
 		data = accessChanged(c.session.Allowed-1, version)
 	} else if outdated, failure := s.outdatedFor(c); failure != nil {
