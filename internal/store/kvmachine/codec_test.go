@@ -65,6 +65,13 @@ var entries = []struct {
 		command{kind: commandClock, number: 300},
 	},
 	{
+		"pack", "01 00 0000 36000000 | 1d 000000 | " +
+			"01 00 0000 11000000 | 01 00 0100 00000000 0000000000000000 61 | " +
+			"01 00 0000 11000000 | 01 00 0100 00000000 0000000000000000 62",
+		appendPack(nil, [][]byte{AppendPut(nil, []byte("a"), nil), AppendPut(nil, []byte("b"), nil)}),
+		command{kind: commandPack, puts: [][]byte{AppendPut(nil, []byte("a"), nil), AppendPut(nil, []byte("b"), nil)}},
+	},
+	{
 		"put in a session", "01 18 0000 16000000 | 0700000000000000 0300000000000000 0200000000000000 | 01 00 0300 03000000 0900000000000000 6b6579 76616c",
 		Stamp(AppendSingle(nil, model.PutWith([]byte("key"), []byte("val"), model.PutOptions{Lease: 9})),
 			session.Write{ID: 7, Sequence: 3, Acknowledged: 2}),
@@ -133,7 +140,7 @@ func TestEntriesAreAsDrawn(t *testing.T) {
 		t.Run(e.name, func(t *testing.T) {
 			require.Equal(t, hex.EncodeToString(fromHex(t, e.hex)), hex.EncodeToString(e.body))
 			var c command
-			require.NoError(t, c.decode(e.body, FormatCounts))
+			require.NoError(t, c.decode(e.body, FormatPacks))
 			withoutEmptyFields(&c)
 			want := e.command
 			withoutEmptyFields(&want)
@@ -303,7 +310,7 @@ func TestEveryCutIsRefused(t *testing.T) {
 	for _, e := range entries {
 		for n := range e.body {
 			var c command
-			require.ErrorIs(t, c.decode(e.body[:n], FormatCounts), kvop.ErrMalformed, "%s cut to %d bytes", e.name, n)
+			require.ErrorIs(t, c.decode(e.body[:n], FormatPacks), kvop.ErrMalformed, "%s cut to %d bytes", e.name, n)
 		}
 	}
 }
@@ -335,7 +342,7 @@ func FuzzDecode(f *testing.F) {
 	f.Fuzz(func(t *testing.T, body []byte) {
 		original := string(body)
 		var c command
-		if err := c.decode(body, FormatCounts); err != nil {
+		if err := c.decode(body, FormatPacks); err != nil {
 			var invalid *model.InvalidError
 			if !errors.As(err, &invalid) {
 				t.Fatalf("decoding %x failed with %T %v, expected an *model.InvalidError", body, err, err)

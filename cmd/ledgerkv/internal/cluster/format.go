@@ -43,8 +43,8 @@ group as those nodes report it. The entry format is a version number that determ
 log may contain.
 
 A store's leader activates the highest format that the previous release supports. "format raise"
-activates a newer one. You can downgrade only to a version that supports the active format; see
-docs/operations/upgrading.md.`,
+activates a newer one, which the first stores of a new cluster already have. You can downgrade only
+to a version that supports the active format; see docs/operations/upgrading.md.`,
 		Examples: [][2]string{
 			{"@ format", "print a table of nodes and a table of groups"},
 			{"@ format -o json",

@@ -29,10 +29,14 @@ type placed struct {
 }
 
 // newPlaced starts a cluster whose first nodes archive continuously.
-func newPlaced(t *testing.T, archiving int) *placed {
+func newPlaced(t *testing.T, archiving int) *placed { return newPlacedWith(t, archiving, 0, 0) }
+
+// newPlacedWith is newPlaced with the network's latency and the nodes' highest entry format. 0 is the default of each.
+func newPlacedWith(t *testing.T, archiving int, latency time.Duration, format uint32) *placed {
 	p := &placed{t: t, storage: archive.Dir(t.TempDir())}
 	p.archive = archive.New(p.storage, archive.Options{})
-	p.Cluster = kvtest.NewWith(t, 3, kvtest.Options{Configure: func(i int, opts *kv.HostOptions) {
+	p.Cluster = kvtest.NewWith(t, 3, kvtest.Options{Latency: latency, Configure: func(i int, opts *kv.HostOptions) {
+		opts.Node.Format = format
 		if i < archiving {
 			opts.Archive.Storage = p.storage
 		}

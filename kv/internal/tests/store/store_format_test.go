@@ -22,7 +22,7 @@ import (
 
 // newFormatCluster starts three nodes that support the formats which formats has at each start.
 func newFormatCluster(t *testing.T, formats *[3]uint32) *kvtest.Cluster {
-	c := kvtest.NewWith(t, 3, kvtest.Options{Configure: func(i int, opts *kv.HostOptions) {
+	c := kvtest.NewWith(t, 3, kvtest.Options{Latency: near, Configure: func(i int, opts *kv.HostOptions) {
 		opts.Node.Format = formats[i]
 	}})
 	c.SetLeader(0)
