@@ -121,10 +121,14 @@ func (h *Host) revisionBound(ctx context.Context, name string) Revision {
 	if g.Store == nil || kvmachine.IsNew(bridge.Group(g.Group)) {
 		return 0
 	}
-	unapplied := g.Group.Ledger().Last().Index - g.Group.Applied()
+	var unapplied Revision
+	for i, last := g.Group.Applied()+1, g.Group.Ledger().Last().Index; i <= last; i++ {
+		record, _ := g.Group.Ledger().Record(i) // A trimmed entry has been applied, and a damaged one is not recovered.
+		unapplied += kvmachine.MostRevisions(record.Body)
+	}
 	at, err := g.Store.Range(ctx, paging.NoKeys(Local))
 	if err != nil {
 		return 0
 	}
-	return at.Revision + Revision(unapplied)
+	return at.Revision + unapplied
 }

@@ -56,6 +56,19 @@ type Placed struct {
 // of space (see [Ledger.Room]). Only the owner goroutine (see [Ledger]) may call Append. It does
 // not block.
 func (l *Ledger) Append(e raft.Entry, bodyCRC uint64, now int64) (Placed, error) {
+	return l.appendWithFlags(e, 0, bodyCRC, now)
+}
+
+// AppendPack is [Ledger.Append] for a data entry that holds several commands of a store. It needs entry format 10.
+// Releases without that format refuse to read the record, where they would otherwise skip its commands.
+func (l *Ledger) AppendPack(e raft.Entry, bodyCRC uint64, now int64) (Placed, error) {
+	if e.Kind != raft.KindData {
+		return Placed{}, fmt.Errorf("ledger: append %v: expected a data entry as a pack, found kind %d", e.ID, e.Kind)
+	}
+	return l.appendWithFlags(e, flagPack, bodyCRC, now)
+}
+
+func (l *Ledger) appendWithFlags(e raft.Entry, flags uint32, bodyCRC uint64, now int64) (Placed, error) {
 	if err := checkBodyLen(e.Kind, len(e.Body)); err != nil {
 		return Placed{}, fmt.Errorf("ledger: append %v: %w", e.ID, err)
 	}
@@ -66,7 +79,7 @@ func (l *Ledger) Append(e raft.Entry, bodyCRC uint64, now int64) (Placed, error)
 	l.mu.Lock()
 	tip := l.ownerTip()
 	r := Record{
-		ID: e.ID, Kind: e.Kind, Time: max(now, tip.Time),
+		ID: e.ID, Kind: e.Kind, Flags: flags, Time: max(now, tip.Time),
 		Body: e.Body, BodyCRC: bodyCRC, PrevChecksum: tip.Checksum,
 	}
 	r.Position = place(tip.End, size, l.segmentSize)

@@ -35,6 +35,9 @@ const (
 	maxBodyLen = 1<<31 - headerSize - 8
 )
 
+// flagPack marks a data record that holds several commands. A release that would skip those refuses the flag.
+const flagPack = 1
+
 // Record is an entry as it is stored in a ledger and sent between nodes.
 type Record struct {
 	ID    raft.EntryID
@@ -157,8 +160,8 @@ func checkHeader(h []byte, r *Record, bodyLen int) error {
 	switch {
 	case h[offVersion] != recordVersion:
 		return &unknownFormat{fmt.Sprintf("record version %d, expected %d", h[offVersion], recordVersion)}
-	case r.Flags != 0:
-		return &unknownFormat{fmt.Sprintf("record flags %#x, expected 0", r.Flags)}
+	case r.Flags != 0 && (r.Flags != flagPack || r.Kind != raft.KindData):
+		return &unknownFormat{fmt.Sprintf("record flags %#x in a record of kind %d", r.Flags, r.Kind)}
 	case r.Kind < raft.KindEmpty || r.Kind > raft.KindFormat:
 		return &unknownFormat{fmt.Sprintf("record kind %d", r.Kind)}
 	case binary.LittleEndian.Uint32(h[offReserved:]) != 0:

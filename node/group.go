@@ -74,8 +74,8 @@ func (g *Group) Members() raft.ConfigurationEntry { return g.inner().Members() }
 //
 // You can call ChangeMembers on any member of the cluster; a member that is not the leader forwards
 // the changes to the leader. The call waits while there is no leader or another change is under
-// way. If a change adds a node without setting MemberChange.Directory, the call also waits until
-// that node answers at MemberChange.Address.
+// way. If a change adds a node without setting MemberChange.Directory, or to a group in a newer entry
+// format than the previous release has, the call also waits until that node answers at MemberChange.Address.
 //
 // In a group that was created at run time, a node gets its replica before its vote, even with Force. [raft.AddVoter]
 // then takes two steps, and needs the catalog's quorum. The first step checks "seen", and adds a learner with

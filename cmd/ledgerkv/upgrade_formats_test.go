@@ -9,13 +9,17 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
+	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
+	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
 // TestOldFormatsAreRaisedAndRollBack starts this program on data in a low entry format. Under load, it replaces one
@@ -44,6 +48,44 @@ func TestOldFormatsAreRaisedAndRollBack(t *testing.T) {
 			require.Equal(t, logFormat, c.format("log"), "a plain log keeps its format")
 		})
 	}
+}
+
+// TestOldFormatsGetPacksOnRequest raises an upgraded store to the format that has packs. The previous release's undo
+// must then fail, because it would replay the log without their puts.
+func TestOldFormatsGetPacksOnRequest(t *testing.T) {
+	t.Parallel()
+	require.NotEmpty(t, *released, "run this test with .ci/check upgrade")
+	c := startOldFormatCluster(t, "900c330-pebble")
+	const callers, rounds = 64, 20
+	putTogether := func() {
+		var all sync.WaitGroup
+		for i := range callers {
+			all.Go(func() {
+				for range rounds {
+					_, err := c.client.Put(patient(t), []byte("packed/"+strconv.Itoa(i)), nil)
+					assert.NoError(t, err)
+				}
+			})
+		}
+		all.Wait()
+	}
+	putTogether()
+	require.EqualValues(t, datadir.BaseFormat, c.format("kv"), "packing never raises the format")
+	c.admin.good("format", "raise")
+	putTogether()
+	undo := []string{"undo", "packed/", "--overwrite", "--time", time.Now().Format(time.RFC3339Nano)}
+
+	out, err := exec.Command(*released, append(undo, "--endpoints", c.endpoints)...).CombinedOutput()
+	require.Error(t, err)
+	require.Contains(t, string(out), "unknown format")
+	c.admin.good(undo...)
+	page, err := c.client.Range(patient(t), model.RangeOptions{Prefix: []byte("packed/")})
+	require.NoError(t, err)
+	require.Len(t, page.Items, callers)
+	for _, item := range page.Items {
+		require.EqualValues(t, 2*rounds, item.Version, "an undo to the present changes nothing")
+	}
+	c.checkReplicas()
 }
 
 // oldFormatCluster is a releasedCluster whose nodes change their program.

@@ -287,9 +287,9 @@ func (p *restorePlan) begin(g node.HeldGroup, now, written time.Time) (nodemodel
 	}
 	first, err := RaiseRevision(now, written, 0, p.result.RevisionFloor)
 	first.Before = p.userCommands[g.ID]
-	if s := p.store(g.Name); s != nil && s.part != nil {
+	if s := p.store(g.Name); s != nil {
 		// The puts come first, so that they get their revisions again, under the users and quotas that they had.
-		first.Before = slices.Concat([][]byte{s.part}, first.Before)
+		first.Before = slices.Concat(s.part, first.Before)
 	}
 	switch {
 	case p.opts.Rehearsal:
@@ -305,8 +305,8 @@ type archivedGroup struct {
 	*archive.Reader
 	// before is the first entry that is left out, or 0 if the Reader ends in the right place.
 	before raft.Index
-	// part has the puts of that entry that are restored all the same, or is nil.
-	part []byte
+	// part has the puts of that entry that are restored all the same.
+	part [][]byte
 	// end is the last entry that verify has read.
 	end ledger.Tip
 }

@@ -81,7 +81,7 @@ func groupsAtRevision(
 // pack, part has its puts up to there.
 func findEntryAfter(
 	ctx context.Context, r *archive.Reader, revision model.Revision,
-) (next ledger.Tip, part []byte, err error) {
+) (next ledger.Tip, part [][]byte, err error) {
 	store, err := replay.FromArchive(ctx, r)
 	if err != nil {
 		return ledger.Tip{}, nil, err

@@ -59,7 +59,7 @@ func (gate *Gate) loadCluster() error {
 	if f.Stopped == FencedMark {
 		gate.above.Fenced(f.StoppedBy)
 	}
-	gate.restarted = len(gate.stored.Groups) > 0
+	gate.Restarted = len(gate.stored.Groups) > 0
 	gate.StartedEmpty = f.ID.IsZero()
 	retired := func(g model.HeldGroup) bool { return f.Group(g.ID).Retired != 0 }
 	if f.Timeline <= gate.stored.Timeline && !slices.ContainsFunc(gate.stored.Groups, retired) {

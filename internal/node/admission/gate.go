@@ -70,9 +70,8 @@ type Gate struct {
 	// The fields from here on can be read without mu, and so without waiting for the disk.
 
 	*process.Self
-	// expected is Options.ClusterID. restarted: the directory had groups when this process began. Load sets both.
+	// expected is Options.ClusterID. Load sets it.
 	expected  identity.ID
-	restarted bool
 	conflicts conflicts
 	timeline  timelineState
 	check     bootstrapCheck

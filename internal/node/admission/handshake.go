@@ -140,6 +140,9 @@ func (gate *Gate) CheckDirectory(h transport.Hello, remember bool) error {
 // truncated.
 func (gate *Gate) checkPeerFormat(h transport.Hello) error {
 	n := gate.node
+	if h.Format.Max < n.Opts.Format {
+		gate.MetOlder.Store(true)
+	}
 	for _, r := range n.Replicas() {
 		_, member := r.Members().Configuration.Member(h.Node)
 		if f := r.CommittedFormat(); member && f > h.Format.Max {

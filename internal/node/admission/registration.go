@@ -43,12 +43,12 @@ func (gate *Gate) isFreshJoiner() bool {
 func (gate *Gate) mayHaveMissedCatalog() bool {
 	n := gate.node
 	if gate.Joined() {
-		return gate.restarted && (gate.IsBound() || n.Runs.RemembersPeers())
+		return gate.Restarted && (gate.IsBound() || n.Runs.RemembersPeers())
 	}
 	switch {
 	case len(n.Opts.Peers) <= 1:
 		return false // peersAreOutdated detects that others have joined the only initial member.
-	case gate.restarted:
+	case gate.Restarted:
 		return gate.stored.Admitted || gate.IsBound() // An earlier process may have run with the others.
 	}
 	// In its first run, the node can have missed a catalog only once a group runs.

@@ -22,6 +22,10 @@ type Self struct {
 	File atomic.Pointer[identity.File]
 	// StartedEmpty: the directory had no cluster when this process began.
 	StartedEmpty bool
+	// Restarted: the directory had groups when this process began.
+	Restarted bool
+	// MetOlder is set once a node has connected whose highest entry format is below this one's.
+	MetOlder atomic.Bool
 	// StartedOver: the directory has data that was set aside.
 	StartedOver bool
 	// Automatic is set while the cluster chooses its voters, and Leaving once the node has begun to leave.
@@ -85,7 +89,7 @@ func (me *Self) HasCatalog() bool { return me.ClusterFile().Catalog != nil }
 func (me *Self) FormedCluster() bool {
 	f := me.ClusterFile()
 	switch {
-	case !me.StartedEmpty, me.Term.Load() != 0, f.Timeline != 0:
+	case !me.StartedEmpty, me.Restarted, me.Term.Load() != 0, f.Timeline != 0:
 		return false
 	case me.State() == StateFounder:
 		return true

@@ -1,12 +1,10 @@
 package replica
 
 import (
-	"slices"
-
 	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
 	"github.com/ledgerkv/ledgerkv/internal/node/request"
+	"github.com/ledgerkv/ledgerkv/internal/offline/rebuild"
 	"github.com/ledgerkv/ledgerkv/ledger"
-	"github.com/ledgerkv/ledgerkv/node/model"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
@@ -17,8 +15,6 @@ type formatState struct {
 	core     *raft.Core
 	ledger   *ledger.Ledger
 	proposer *proposer
-	// isNew is set if this process found the log empty, until a member is seen to lack this node's highest format.
-	isNew bool
 }
 
 // baseFormat returns the format that every node supports which can be a member. It is below datadir.BaseFormat only
@@ -31,43 +27,47 @@ func (s *formatState) belowBase() bool {
 	return s.r.opts.Factory != nil && s.r.opts.ID != CatalogGroup.ID && s.ledger.Format() < s.r.Node.baseFormat()
 }
 
-// belowFirst reports whether the group is a store with which this process has formed a cluster, and has yet to be raised
-// to the highest format. No older release has run such a cluster, so there is none to go back to.
-func (s *formatState) belowFirst() bool {
+// awaitsHighest reports whether the group is a store with which this process has formed a cluster, and has yet to
+// get the highest format. No older release has run such a cluster, so there is none to go back to.
+func (s *formatState) awaitsHighest() bool {
 	n := s.r.Node
 	switch {
-	case !s.isNew, s.ledger.Format() >= n.Opts.Format, s.r.machinePacker() == nil:
+	case s.r.machinePacker() == nil, !n.Self.FormedCluster(), s.ledger.Format() >= n.Opts.Format:
 		return false
+	case n.Self.MetOlder.Load():
+		return false // The cluster must be able to go back to that node's release.
 	case n.Self.ClusterFile().CreatedAtRunTime(s.r.opts.ID):
 		return false // Its format would depend on whether its leader has restarted.
 	}
-	return n.Self.FormedCluster()
+	return s.ledger.Last().Term < rebuild.MinTerm // A restored store keeps the format of its backup.
 }
+
+// mayBeDue reports whether the group is below a format that a leader would activate by itself.
+func (s *formatState) mayBeDue() bool { return s.belowBase() || s.awaitsHighest() }
 
 // dueFormat returns the format that a leader activates by itself now, or 0.
 func (s *formatState) dueFormat() uint32 {
-	if s.belowFirst() {
-		behind := s.laggards(s.r.Node.Opts.Format)
-		if len(behind) == 0 {
-			return s.r.Node.Opts.Format
-		}
-		// A cluster that has had a node of an older release must be able to go back to it.
-		s.isNew = !slices.ContainsFunc(behind, func(l model.Laggard) bool { return l.Knows > 0 })
-	}
-	if s.belowBase() {
+	highest := s.r.Node.Opts.Format
+	switch {
+	case !s.driver.leads():
+		return 0
+	case s.awaitsHighest() && len(s.laggards(highest)) == 0:
+		return highest
+	case s.belowBase():
 		return s.r.Node.baseFormat()
 	}
 	return 0
 }
 
-// reachBase raises a group that is below the base format, or below its first one. It runs before each turn's proposals,
-// so that a leader appends no command below the base format.
-func (s *formatState) reachBase() {
-	to := s.dueFormat()
-	if to == 0 || !s.driver.takeOutput(nil, nil) {
+// raiseIfDue activates the format that is due. It runs before each turn's proposals, so that a leader appends no
+// command below the base format.
+func (s *formatState) raiseIfDue() {
+	// The core's output may make this replica the leader, or end that.
+	if !s.mayBeDue() || !s.driver.takeOutput(nil, nil) {
 		return
 	}
-	if !s.driver.leads() {
+	to := s.dueFormat()
+	if to == 0 {
 		return
 	}
 	// Every member supports the format, and no node that lacks it is added after this entry. So the entry does not wait

@@ -196,8 +196,8 @@ type (
 		at   raft.Restart
 		ages string
 	}
-	// reachBaseFormat has a quiet leader try again to raise its format.
-	reachBaseFormat struct{}
+	// raiseDueFormat has a quiet leader try again to raise its format.
+	raiseDueFormat struct{}
 	// runMaintainer calls one Maintainer, and runMaintainers all of them.
 	runMaintainer  struct{ slot int }
 	runMaintainers struct{}
@@ -237,7 +237,7 @@ func (m *backupLoaded) handle(d *driver) {
 	d.retention.ages.inherit([]byte(m.ages))
 }
 
-func (reachBaseFormat) handle(d *driver) { d.format.reachBase() }
+func (raiseDueFormat) handle(d *driver)  { d.format.raiseIfDue() }
 func (m runMaintainer) handle(d *driver) { d.maintenance[m.slot].run() }
 
 func (runMaintainers) handle(d *driver) {

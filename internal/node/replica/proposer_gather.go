@@ -23,7 +23,7 @@ func (pr *proposer) awaitsLargerBatch(now raft.Monotonic) bool {
 	return pr.gathers(now) || pr.holdBack()
 }
 
-// gathers keeps callers together. The queued proposals wait while more than they are in flight, and then until
+// gathers keeps callers together. The queued proposals wait while those in flight outnumber them, and then until
 // the callers that were answered have woken up, because most of them write again at once. A lone writer
 // waits only behind entries that it has not waited for.
 //

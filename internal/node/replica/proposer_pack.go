@@ -5,6 +5,7 @@ import (
 	"sync"
 
 	"github.com/ledgerkv/ledgerkv/internal/node/request"
+	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
@@ -28,7 +29,7 @@ const (
 	packOverhead = 64
 )
 
-// packBuffers hold the packs of a batch until the log has them. All groups share them, so that an idle group keeps none.
+// packBuffers hold the packs of a batch until the log has them. All groups share them, so an idle one keeps none.
 type packBuffers struct {
 	bodies   []byte
 	commands [][]byte
@@ -63,7 +64,7 @@ func (pr *proposer) activePacker() packer {
 	return m
 }
 
-// addEntries sets pr.entries to those of a batch. Consecutive commands share a pack, so their order stays. m may be nil.
+// addEntries sets pr.entries to those of a batch. Unless m is nil, consecutive commands share a pack.
 func (pr *proposer) addEntries(batch []*request.Pending, m packer, b *packBuffers) {
 	pr.entries = pr.entries[:0]
 	for len(batch) > 0 {
@@ -106,13 +107,21 @@ func (pr *proposer) addPack(m packer, proposals []*request.Pending, b *packBuffe
 	pr.entries = append(pr.entries, request.Pack(proposals, b.bodies[start:]))
 }
 
-// registerEntry registers the proposals of an entry that was just appended. batch begins with them, and the result has
-// the others.
-func (pr *proposer) registerEntry(batch []*request.Pending, id raft.EntryID, at request.Place) []*request.Pending {
-	if wasLast := batch[0].NotePlace(at); !wasLast {
-		return batch
+// appendEntry appends an entry to the log, and registers its proposals. batch begins with them, and the result has the
+// others.
+func (pr *proposer) appendEntry(e *raft.Entry, now int64, batch []*request.Pending) ([]*request.Pending, error) {
+	n, write := batch[0].Sharers(), (*ledger.Ledger).Append
+	if n > 1 {
+		write = (*ledger.Ledger).AppendPack
 	}
-	n := batch[0].Sharers()
+	written, err := write(pr.ledger, *e, batch[0].NextChecksum(), now)
+	if err != nil {
+		return nil, err
+	}
+	id, at := e.ID, request.Place{Position: written.Position, Length: written.Length}
+	if wasLast := batch[0].NotePlace(at); !wasLast {
+		return batch, nil
+	}
 	for _, p := range batch[:n] {
 		pr.register(request.Waiter{At: id, Place: at, Pending: p})
 	}
@@ -120,7 +129,7 @@ func (pr *proposer) registerEntry(batch []*request.Pending, id raft.EntryID, at 
 		pr.forgetPacksUpTo(pr.progress.applied.Load())
 		pr.packs = append(pr.packs, packInFlight{id.Index, n})
 	}
-	return batch[n:]
+	return batch[n:], nil
 }
 
 func (pr *proposer) forgetPacksUpTo(applied uint64) {

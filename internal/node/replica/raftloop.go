@@ -119,8 +119,7 @@ func newDriver(r *Replica, core *raft.Core, ages *ageTracker) *driver {
 		exact:   exactTrims{progress: p}}
 	d.members = memberChanges{r: r, node: n, driver: d, core: core, ledger: l}
 	d.lostLeaders = leaderLosses{r: r, members: &d.members}
-	d.format = formatState{r: r, driver: d, core: core, ledger: l, proposer: &d.proposer,
-		isNew: l.Last().Index == 0}
+	d.format = formatState{r: r, driver: d, core: core, ledger: l, proposer: &d.proposer}
 	d.trust = memberTrust{node: n, log: r.Log, configuration: &r.configuration, status: &r.status}
 	d.maintenance.init(r, d)
 	d.loss = newLossWatch(r, core)
@@ -156,7 +155,7 @@ func (d *driver) turn() (more bool) {
 	d.members.proceed()
 	d.rounds.start(now)
 	d.restAfterReads(now)
-	d.format.reachBase()
+	d.format.raiseIfDue()
 	more = d.proposer.take(now)
 	d.announceCommit()
 	d.takeOutput(nil, nil)
@@ -387,18 +386,14 @@ func (d *driver) append(entries []raft.Entry, records []ledger.Record, batch []*
 			}
 			continue
 		}
-		crc := uint64(0)
+		var err error
 		if len(batch) > 0 {
-			crc = batch[0].NextChecksum()
+			batch, err = d.proposer.appendEntry(e, now, batch)
 		} else {
-			crc = ledger.BodyChecksum(e.Body)
+			_, err = d.ledger.Append(*e, ledger.BodyChecksum(e.Body), now)
 		}
-		written, err := d.ledger.Append(*e, crc, now)
 		if err != nil {
 			return err
-		}
-		if len(batch) > 0 {
-			batch = d.proposer.registerEntry(batch, e.ID, request.Place{Position: written.Position, Length: written.Length})
 		}
 	}
 	d.proposer.publishWaiters()

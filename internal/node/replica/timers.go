@@ -118,8 +118,8 @@ func (o *raftLoop) checkIdleLogs() {
 		r.driver.retention.ages.update()
 		r.driver.retention.spares.check(r, o.idleCheckedAt)
 		r.driver.retention.cleanup.check(o.idleCheckedAt)
-		if !r.driver.active && r.driver.format.dueFormat() != 0 { // A quiet leader has no turn in which to try again.
-			r.tell(reachBaseFormat{})
+		if !r.driver.active && r.driver.format.dueFormat() != 0 { // A quiet leader has no turn for it.
+			r.tell(raiseDueFormat{})
 		}
 		opts := r.driver.retention.opts
 		if d := r.driver; !d.active && d.leading && (opts.KeepFor > 0 || opts.WatchesDisk()) && !r.Failed() {

@@ -6,6 +6,7 @@ import (
 	"iter"
 
 	"github.com/ledgerkv/ledgerkv/internal/cluster/apply"
+	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -127,13 +128,18 @@ func (s *Store) Records(ctx context.Context) iter.Seq2[*ledger.Record, error] {
 
 // Step applies a record.
 func (s *Store) Step(record *ledger.Record) (err error) {
+	if s.format > datadir.HighestFormat { // The machine would refuse newer commands, and so reach another state.
+		return fmt.Errorf("entry %d has entry format %d, and this program supports only up to format %d: upgrade it",
+			record.ID.Index, s.format, datadir.HighestFormat)
+	}
 	s.format, err = apply.Replay(s.Machine, s.format, *record)
 	return s.scratch.explain(err)
 }
 
-// StepTo is Step. If the record is a pack that passes a revision, it also returns an entry with the puts up to there.
-func (s *Store) StepTo(record *ledger.Record, revision model.Revision) (part []byte, err error) {
-	if record.Kind != raft.KindData || s.Revision() >= revision || !kvmachine.IsPack(record.Body) {
+// StepTo is Step. If the record is a pack that passes a revision, it also returns its puts up to there.
+func (s *Store) StepTo(record *ledger.Record, revision model.Revision) (puts [][]byte, err error) {
+	isKnownPack := record.Kind == raft.KindData && s.format <= datadir.HighestFormat && kvmachine.IsPack(record.Body)
+	if !isKnownPack || s.Revision() >= revision {
 		return nil, s.Step(record)
 	}
 	entries, _ := apply.Entries(nil, []ledger.Record{*record}, s.format, record.ID.Index)
@@ -141,7 +147,7 @@ func (s *Store) StepTo(record *ledger.Record, revision model.Revision) (part []b
 	if err := s.Apply(entries, record.ID.Index, results); err != nil || s.Revision() <= revision {
 		return nil, s.scratch.explain(err)
 	}
-	return kvmachine.PackUpTo(record.Body, results[0], revision), nil
+	return kvmachine.PutsUpTo(record.Body, results[0], revision), nil
 }
 
 // Run applies the records until stop returns true for the next one, or there are no more.

@@ -3,6 +3,7 @@ package replay_test
 import (
 	"bytes"
 	"context"
+	"encoding/binary"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
 	"github.com/ledgerkv/ledgerkv/internal/node/bridge"
 	"github.com/ledgerkv/ledgerkv/internal/offline/replay"
 	"github.com/ledgerkv/ledgerkv/internal/store/export"
@@ -121,6 +123,15 @@ func TestARunningStoreIsReplayedUpToItsCommitIndex(t *testing.T) {
 	require.EqualValues(t, 1, written.Count)
 	require.EqualValues(t, past.Revision(), written.Revision)
 	require.False(t, streams)
+}
+
+func TestALogInANewerFormatIsNotReplayed(t *testing.T) {
+	past := replayRunning(t, bytes.Clone)
+	raise := binary.LittleEndian.AppendUint32(nil, datadir.HighestFormat+1)
+	next := raft.EntryID{Index: past.Applied() + 1}
+	require.NoError(t, past.Step(&ledger.Record{ID: next, Kind: raft.KindFormat, Body: raise}))
+	require.ErrorContains(t, past.Run(t.Context(), never), "upgrade it")
+	require.Equal(t, "old", valueIn(t, past.Machine))
 }
 
 func TestALogThatEndsEarlyIsAnError(t *testing.T) {

@@ -37,8 +37,8 @@ func (s *Service) replaysBackup() bool {
 	return !restoreKeptUsers(log, timeline)
 }
 
-// restoreKeptUsers reports whether a store's log has all entries of a restore, and their first command is the one that
-// raises the revision. A restore replaces the users before that.
+// restoreKeptUsers reports whether a store's log has all entries of a restore, and their first command but for puts is
+// the one that raises the revision. A restore replaces the users before that.
 func restoreKeptUsers(log *ledger.Ledger, timeline raft.Term) bool {
 	first, last := log.BaseID(), log.Last()
 	if first.Term >= timeline || last.Term <= timeline {
@@ -53,7 +53,7 @@ func restoreKeptUsers(log *ledger.Ledger, timeline raft.Term) bool {
 		switch {
 		case err != nil, record.ID.Term > timeline:
 			return false
-		case record.Kind == raft.KindData:
+		case record.Kind == raft.KindData && kvmachine.AsTxn(record.Body) == nil: // The puts of a pack may come first.
 			return kvmachine.RaisesTo(record.Body) != 0
 		}
 	}

@@ -112,7 +112,7 @@ func (c *command) decode(body []byte, format uint32) (err error) {
 		}
 	case commandPack:
 		if format < FormatPacks {
-			return unsupported("command", "expected a kind that entry format %d knows, found %d", max(format, 1), c.kind)
+			return unsupported("command", "expected no pack below entry format %d", FormatPacks)
 		}
 		c.puts = r.packCommand(c, c.puts[:0])
 	default:

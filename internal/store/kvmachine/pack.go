@@ -26,9 +26,7 @@ func (*Machine) MayPack(entry []byte) bool {
 }
 
 // AppendPack appends a pack of entries that MayPack accepts to dst. Safe from any goroutine.
-func (*Machine) AppendPack(dst []byte, puts [][]byte) []byte { return appendPack(dst, puts) }
-
-func appendPack(dst []byte, puts [][]byte) []byte {
+func (*Machine) AppendPack(dst []byte, puts [][]byte) []byte {
 	size := packHeaderSize
 	for _, put := range puts {
 		size += len(put)
@@ -100,15 +98,15 @@ func (s *applier) applyPack(e *statemachine.Entry, result *statemachine.Result) 
 	return nil
 }
 
-// PackUpTo returns a pack of the first puts of another, which take the store exactly to a revision. result is that of
+// PutsUpTo returns copies of the first entries in a pack, which take the store exactly to a revision. result is that of
 // the whole pack. It returns nil if no put has reached the revision.
-func PackUpTo(pack []byte, result statemachine.Result, revision model.Revision) []byte {
+func PutsUpTo(pack []byte, result statemachine.Result, revision model.Revision) [][]byte {
 	var c command
 	results, _ := result.Data.([]statemachine.Result)
 	// No earlier put has this revision as its result, because none has one above the store's.
 	last := slices.IndexFunc(results, func(r statemachine.Result) bool { return r.Value == uint64(revision) })
-	if last < 0 || c.decode(pack, FormatPacks) != nil {
+	if last < 0 || c.decode(slices.Clone(pack), FormatPacks) != nil {
 		return nil
 	}
-	return appendPack(nil, c.puts[:last+1])
+	return c.puts[:last+1]
 }

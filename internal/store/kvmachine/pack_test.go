@@ -15,6 +15,8 @@ import (
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 
+func appendPack(dst []byte, puts [][]byte) []byte { return new(Machine).AppendPack(dst, puts) }
+
 // anyPut returns a put that its lease, its session, its user's rights, a quota or its form may have refused.
 func anyPut(rng *rand.Rand) []byte {
 	key := fmt.Sprint("q/", rng.IntN(12))
@@ -105,7 +107,7 @@ func TestAPackIsCutAtARevision(t *testing.T) {
 	puts := [][]byte{put("refused", 9), put("a", 0), put("refused", 9), put("b", 0), put("c", 0)}
 	pack := appendPack(nil, puts)
 	result := newFed(t).ok(pack)
-	require.Equal(t, appendPack(nil, puts[:2]), PackUpTo(pack, result, 1))
-	require.Equal(t, appendPack(nil, puts[:4]), PackUpTo(pack, result, 2))
-	require.Nil(t, PackUpTo(pack, result, 4))
+	require.Equal(t, puts[:2], PutsUpTo(pack, result, 1))
+	require.Equal(t, puts[:4], PutsUpTo(pack, result, 2))
+	require.Nil(t, PutsUpTo(pack, result, 4))
 }
