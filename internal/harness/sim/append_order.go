@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/ledgerkv/ledgerkv/internal/node/config"
 	"github.com/ledgerkv/ledgerkv/internal/node/replica"
 	"github.com/ledgerkv/ledgerkv/internal/node/request"
 	"github.com/ledgerkv/ledgerkv/ledger"
@@ -61,7 +60,7 @@ func (l *host) appendInOrder(o replica.AppendOptions, bodies [][]byte) (request.
 	if a.group != g {
 		*a = appender{group: g, all: l.newAppendRun(nil), sequences: map[replica.AppendOptions]*appendRun{}}
 	}
-	if l.leaderChecksOrder() {
+	if l.knowsRunningLeader() {
 		a.all.add(bodies...)
 	}
 	if len(bodies)%2 == 0 {
@@ -80,14 +79,13 @@ func (l *host) appendInOrder(o replica.AppendOptions, bodies [][]byte) (request.
 	return run.sequence.Append(context.Background(), bodies...)
 }
 
-// leaderChecksOrder reports whether the host knows a leader of the log that runs the current release.
-func (l *host) leaderChecksOrder() bool {
+// knowsRunningLeader reports whether the host knows a leader of the log that is up.
+func (l *host) knowsRunningLeader() bool {
 	leader := l.groups[logAt].Role().Leader
 	if leader == raft.None {
 		return false
 	}
-	x := l.world.hosts[l.world.number(leader)]
-	return x.up() && x.node.Format() == config.HighestFormat
+	return l.world.hosts[l.world.number(leader)].up()
 }
 
 func (l *host) newAppendRun(s *replica.Sequence) *appendRun {

@@ -205,10 +205,13 @@ func (c *client) arrive() {
 		return
 	}
 	c.op.anywhere = c.op.anywhere || c.call.ShouldForward(&c.routes, c.world.Now())
+	c.crowd(l)
 	c.wait = c.op.submit(l)
 	if !c.poll() {
 		c.stage = waiting
 		l.waiting = append(l.waiting, c)
+		c.maybeHurry()
+		c.crowd(l)
 	}
 }
 
@@ -270,6 +273,7 @@ func (c *client) giveUp(attempt int) {
 	if c.stage == waiting {
 		if c.wait.pending != nil {
 			c.wait.pending.GiveUp()
+			c.world.laws.packs.abandoned[c.op.sum] = true
 		}
 		l.waiting = slices.DeleteFunc(l.waiting, func(x *client) bool { return x == c })
 	}

@@ -27,6 +27,10 @@ func digest(r *statemachine.Result) uint64 {
 		for i := range d.Results {
 			h = digestOp(h, &d.Results[i])
 		}
+	case []statemachine.Result:
+		for i := range d {
+			h = mix(h, digest(&d[i]))
+		}
 	case error:
 		h = mix(h, digestBytes([]byte(d.Error())))
 	default:

@@ -37,6 +37,8 @@ type formatRequest struct {
 	// follower needs a snapshot.
 	feed time.Duration
 	done bool
+	// asked is set once a leader has been given the request.
+	asked bool
 	outstanding[*request.Pending, node.Proposed]
 }
 
@@ -50,7 +52,8 @@ const (
 )
 
 // startRollingUpgrade starts a rolling upgrade to a newer binary; nodes that have never run may be left out.
-// The operator asks for the new format from the start, when hardly any node supports it.
+// The operator asks for the new format from the start, when hardly any node supports it. In half of the upgrades from
+// the previous release, the operator waits until well after the last node, so that a raise without a request shows.
 func (w *World) startRollingUpgrade(i int, f *Fault, r *rand.Rand) {
 	w.program++
 	plotted, apart, away := r.IntN(groupCount), [...]cutOff{nobody, theLeader}[r.IntN(2)],
@@ -60,17 +63,24 @@ func (w *World) startRollingUpgrade(i int, f *Fault, r *rand.Rand) {
 	}
 	for _, l := range w.hosts {
 		after := time.Duration(r.Int64N(int64(f.For)))
+		if l.format >= w.program {
+			continue // It keeps running, and so does not forget that it has formed the cluster.
+		}
 		if l.boots > 0 || r.IntN(2) == 0 {
 			w.schedule.add(w.Now()+after, upgradeEvent, l.number, int(w.program))
 		}
 	}
+	from := w.Now()
+	if w.program == datadir.HighestFormat && r.IntN(2) == 0 {
+		from += f.For + 2*electionTimeout
+	}
 	for at := range groupCount {
-		x := &formatRequest{fault: i, at: at, format: w.program, until: w.Now() + 3*f.For}
+		x := &formatRequest{fault: i, at: at, format: w.program, until: from + 3*f.For}
 		if at == plotted {
 			x.apart, x.away = apart, away
 		}
 		w.raises = append(w.raises, x)
-		w.schedule.add(w.Now(), raiseEvent, 0, len(w.raises)-1)
+		w.schedule.add(from, raiseEvent, 0, len(w.raises)-1)
 	}
 }
 
@@ -107,6 +117,9 @@ func (w *World) pollFormatRequest(i int) {
 		if x.apart != nobody && w.allKnow(x) {
 			w.cutApart(x, l)
 		}
+		if !x.asked && x.at == kvAt && w.allKnow(x) {
+			w.coverage.add(upgradedWithoutRaise)
+		}
 		x.submit(l)
 	}
 }
@@ -114,6 +127,7 @@ func (w *World) pollFormatRequest(i int) {
 func (x *formatRequest) submit(leader *host) {
 	if p, err := leader.groups[x.at].SubmitFormat(x.format); err == nil {
 		x.pending, x.of, x.life = p, leader, leader.life
+		x.asked = true
 	}
 }
 
@@ -251,12 +265,21 @@ func (k *laws) commitsFormat(l *host, at int, rec *ledger.Record) {
 	}
 	k.formats[at] = append(k.formats[at], formatEntry{rec.ID.Index, to})
 	k.world.coverage.add(formatRaised)
+	if k.world.formsAt(at, to) {
+		k.world.coverage.add(formatAtFormation)
+	}
 }
 
 // mayRaise reports whether a group has a reason to raise its format. One above the base format ends downgrades.
 func (w *World) mayRaise(at int, to uint32) bool {
-	asked := func(x *formatRequest) bool { return x.at == at && x.format == to }
-	return slices.ContainsFunc(w.raises, asked) || (at == kvAt && to == datadir.BaseFormat)
+	asked := func(x *formatRequest) bool { return x.asked && x.at == at && x.format == to }
+	return slices.ContainsFunc(w.raises, asked) || (at == kvAt && to == datadir.BaseFormat) || w.formsAt(at, to)
+}
+
+// formsAt reports whether a group may begin at a format above the base format. Only the store may, and only if no
+// founder has run the previous release.
+func (w *World) formsAt(at int, format uint32) bool {
+	return at == kvAt && format == datadir.HighestFormat && !w.Plan.hasOlderFounder()
 }
 
 // checkBaseFormat checks that a committed command of the store is not in a format below the base format.

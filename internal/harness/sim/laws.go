@@ -38,7 +38,8 @@ type laws struct {
 	// store may compact to the same revision by itself later.
 	compactions map[model.Revision]int
 	retention
-	// indexOf is where an entry was committed, by the checksum of its body.
+	packs packChecks
+	// indexOf is where an entry or a put in a pack was committed, by the checksum of its body.
 	indexOf [groupCount]map[uint64]raft.Index
 	// told holds the entries that only a leader has acknowledged.
 	told acknowledgements
@@ -60,6 +61,8 @@ type committedEntry struct {
 	// was observed.
 	in raft.Term
 	at time.Duration
+	// puts has the checksums of the puts in a pack.
+	puts []uint64
 }
 
 // appliedEntry is a command and its result. data is 0 until the command is applied by a replica
@@ -222,7 +225,7 @@ func (k *laws) checkCommit(l *host, at int, commit raft.Index) {
 			return
 		}
 		*known = append(*known, committedEntry{rec.ID.Term, rec.Checksum, ledger.BodyChecksum(rec.Body), rec.Kind,
-			rec.Position, rec.End(), l.groups[at].Role().Term, k.world.Now()})
+			rec.Position, rec.End(), l.groups[at].Role().Term, k.world.Now(), nil})
 		k.checkNewCommit(l, at, &rec)
 	}
 	if commit == 0 {
@@ -271,6 +274,7 @@ func (k *laws) checkNewCommit(l *host, at int, rec *ledger.Record) {
 		k.indexOf[at][sum] = rec.ID.Index
 		if at == kvAt {
 			k.checkBaseFormat(rec)
+			k.commitsPack(rec)
 			k.checkCompaction(l, rec)
 		} else {
 			k.checkAckedPosition(l, rec.ID.Index, sum)
@@ -413,7 +417,7 @@ func (k *laws) checkApplied(l *host, entries []statemachine.Entry, results []sta
 		known := &k.applied[e.Index-1]
 		if *known == (appliedEntry{}) {
 			*known = got
-			k.world.checkEntryAllowed(l, e, got.body, &results[i])
+			k.checkFirstResult(l, e, &results[i], known)
 			k.world.recordEndedLeases(e, got.value)
 			k.world.appliesFirst(e, known)
 			continue
@@ -535,11 +539,12 @@ func (k *laws) checkAcknowledgement(l *host, o *operation, out node.Proposed) {
 		return
 	}
 	e := &known[out.Index-1]
-	if e.term != out.Term || e.body != o.sum || e.position != out.Position || e.kind != raft.KindData {
+	if e.term != out.Term || !e.holds(o.sum) || e.position != out.Position || e.kind != raft.KindData {
 		k.world.violate(fmt.Errorf("law 5: %s acknowledges %d(t%d) of group %d with body %08x at %d; "+
 			"committed there is one of term %d with %08x at %d",
 			l.id, out.Index, out.Term, o.group+1, o.sum, out.Position, e.term, e.body, e.position))
 	}
+	k.checkOwnResult(l, o, out)
 }
 
 // checkNoneWaiting checks that no request still waits for an entry that its node has applied. It runs after

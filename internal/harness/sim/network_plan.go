@@ -58,6 +58,7 @@ func DrawNetwork(seed uint64) Plan {
 	if r.IntN(4) == 0 {
 		p.Spares = 1
 	}
+	p.Upgraded = p.Nodes
 	p.Clients = p.Nodes + p.Spares
 	p.Skew = make([]int, p.Nodes)
 	p.Profile = FaultProfile{Jitter: 1, LagFor: 1, SlowFor: 1}

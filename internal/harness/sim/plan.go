@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
 )
 
 // Plan describes a run: everything that a seed decides except the order of events. Two runs of one
@@ -18,6 +20,11 @@ type Plan struct {
 	Nodes int
 	// Spares is the number of extra nodes that may be added.
 	Spares int
+	// Upgraded is how many founders begin with this release. The others begin with the previous one, which knows only
+	// the base format, and then so do the spares.
+	Upgraded int `json:",omitempty"`
+	// Crowds: puts often reach a node together, so that the leader can pack them (packs_workload.go).
+	Crowds bool `json:",omitempty"`
 	// Quiet is how long a group is idle before it goes quiet; 0 for the nodes' default.
 	Quiet time.Duration
 	// Model keeps the store in the model engine, which rolls back at a crash as an on-disk engine
@@ -367,6 +374,7 @@ func Draw(seed uint64) Plan {
 	p.Checkpoints = rand.New(rand.NewPCG(seed, 0xc4ec)).IntN(2) == 0
 	p.drawHeld(rand.New(rand.NewPCG(seed, 0x4e1d)))
 	p.drawCleanup(rand.New(rand.NewPCG(seed, 0xc1ea)))
+	p.drawReleases(rand.New(rand.NewPCG(seed, 0x9ac4)))
 	if p.Rough {
 		p.Faults = slices.DeleteFunc(p.Faults, func(f Fault) bool {
 			return f.Kind.destroysData() || f.Kind.changesMembers()
@@ -399,6 +407,36 @@ func (p *Plan) drawFormats(r *rand.Rand) {
 		}
 	}
 	slices.SortStableFunc(p.Faults, func(a, b Fault) int { return int(a.At - b.At) })
+}
+
+// drawReleases lets a third of the plans begin with the previous release, on all founders or on some. Most of those
+// that have faults at all get an early upgrade. It also draws Crowds.
+func (p *Plan) drawReleases(r *rand.Rand) {
+	p.Crowds = r.IntN(4) > 0
+	p.Upgraded = p.Nodes
+	if r.IntN(3) > 0 {
+		return
+	}
+	p.Upgraded = r.IntN(2) * (1 + r.IntN(p.Nodes-1))
+	if p.Rough || p.MinorityFull || len(p.Faults) == 0 || r.IntN(8) == 0 {
+		return
+	}
+	p.Faults = append(p.Faults, Fault{
+		Kind: RaiseFormat, At: between(r, 300*time.Millisecond, p.Length/3),
+		For: between(r, pace[RaiseFormat].least, 2*time.Second), Draw: r.Uint64(),
+	})
+	slices.SortStableFunc(p.Faults, func(a, b Fault) int { return int(a.At - b.At) })
+}
+
+// hasOlderFounder reports whether a founder begins with the previous release.
+func (p *Plan) hasOlderFounder() bool { return p.Upgraded < p.Nodes }
+
+// formatOf returns the highest entry format of the binary with which a founder begins.
+func (p *Plan) formatOf(founder int) uint32 {
+	if founder < p.Upgraded {
+		return datadir.HighestFormat
+	}
+	return datadir.BaseFormat
 }
 
 // drawStorage draws the size limits of the logs, and Profile.CutDelicate.
@@ -568,6 +606,9 @@ func (p Plan) String() string {
 		"profile: %+v, clocks %v ppm, leases of %v, a history of %v, a log of %v, trimmed at %d, disks of %d bytes, "+
 			"the first of %d\n", p.Profile, p.Skew, p.Lease.Round(time.Millisecond), p.History.Round(time.Millisecond),
 		p.KeepFor.Round(time.Millisecond), p.TrimHour, p.Disk, p.diskOf(0))
+	if p.hasOlderFounder() {
+		fmt.Fprintf(&b, "founders with the previous release: %d\n", p.Nodes-p.Upgraded)
+	}
 	if p.Streams.Count > 0 {
 		fmt.Fprintf(&b, "streams: %+v\n", p.Streams)
 	}

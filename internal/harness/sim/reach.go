@@ -133,6 +133,18 @@ const (
 	streamTrimmed
 	heldStreamRefused
 	trimmedByAge
+	formatAtFormation
+	upgradedWithoutRaise
+	packCommitted
+	packAfterUpgrade
+	packedInSession
+	packedRepeated
+	packedForUser
+	packedOutdated
+	packedOverQuota
+	packedWithLease
+	packedForwarded
+	packedAbandoned
 	situations
 )
 
@@ -259,6 +271,18 @@ var situationNames = [situations]string{
 	"runs with a trimmed stream",
 	"append to a held stream refused",
 	"log trimmed by age within a segment",
+	"format raised by the cluster's formation",
+	"all members upgraded before the operator asks for the format",
+	"pack committed",
+	"pack committed after an upgrade",
+	"packed put in a session",
+	"packed put that a session repeats",
+	"packed put of a user",
+	"packed put refused by changed rights",
+	"packed put refused by a quota",
+	"packed put with a lease",
+	"packed put that was forwarded",
+	"packed put whose caller gave up",
 }
 
 // Reached counts the situations that runs have been in, and the faults that were injected.

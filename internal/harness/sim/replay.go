@@ -72,6 +72,8 @@ func (p Plan) Validate() error {
 		return fmt.Errorf("sim: expected the wrong clock on one of %d nodes, found %d", p.Nodes, p.WrongClock)
 	case p.Nodes < 1 || p.Nodes > 9 || len(p.Skew) != p.Nodes:
 		return fmt.Errorf("sim: expected 1 to 9 nodes and a skew for each, found %d and %d", p.Nodes, len(p.Skew))
+	case p.Upgraded < 0:
+		return fmt.Errorf("sim: expected 0 or more upgraded founders, found %d", p.Upgraded)
 	case p.Spares < 0 || p.Spares > 9:
 		return fmt.Errorf("sim: expected 0 to 9 nodes to be added, found %d", p.Spares)
 	case p.Quiet != 0 && p.Quiet < 75*time.Millisecond:

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc/retry"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -116,7 +117,7 @@ func (d *ownRequest) submit(l *host) bool {
 }
 
 // asked reports whether a reply is pending.
-func (d *ownRequest) asked() bool { return d.wait.pending != nil }
+func (d *ownRequest) asked() bool { return d.wait.pending != nil || d.wait.admission != nil }
 
 // poll checks for the outcome of the request, and reports whether it is known.
 func (d *ownRequest) poll() bool {
@@ -140,7 +141,9 @@ func (d *ownRequest) fail(err error) {
 	d.err = err
 	var elsewhere *raft.NotLeaderError
 	d.served = d.served || errors.Is(err, model.ErrQuota) // the group has decided on it
-	if d.op.body == nil || errors.As(err, &elsewhere) || errors.Is(err, node.ErrBusy) ||
+	answer, _ := errors.AsType[*rpc.Error](err)
+	refused := errors.As(err, new(*model.InvalidError)) || (answer != nil && answer.Code == rpc.CodeDenied)
+	if d.op.body == nil || refused || errors.As(err, &elsewhere) || errors.Is(err, node.ErrBusy) ||
 		errors.Is(err, node.ErrDiskFull) {
 		w.history.Fail(d.op.id, int64(w.Now()))
 	} else {

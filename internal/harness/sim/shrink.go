@@ -112,6 +112,7 @@ func (s *shrinker) simplify() (progress bool) {
 		func(p *Plan) { p.KeepFor = 0 },
 		func(p *Plan) { p.TrimHour = 0 },
 		func(p *Plan) { p.Oversized = false },
+		func(p *Plan) { p.Crowds = false },
 		func(p *Plan) { p.Streams.Deletes = false },
 		func(p *Plan) { p.Streams.Drain = false },
 	} {
@@ -121,7 +122,7 @@ func (s *shrinker) simplify() (progress bool) {
 			p.Model == s.best.Model && p.Large == s.best.Large && p.Lease == s.best.Lease &&
 			p.History == s.best.History && p.KeepFor == s.best.KeepFor &&
 			p.TrimHour == s.best.TrimHour && p.Oversized == s.best.Oversized &&
-			p.Streams == s.best.Streams && p.Held == s.best.Held
+			p.Streams == s.best.Streams && p.Held == s.best.Held && p.Crowds == s.best.Crowds
 		if !same {
 			progress = s.try(p) || progress
 		}

@@ -80,9 +80,12 @@ func (c *client) drawOperation() operation {
 }
 
 func (c *client) drawWithoutStreams(n int) (op operation) {
-	if c.world.Plan.Leases && n < storeShare {
+	switch {
+	case c.world.Plan.Crowds && c.random.IntN(6) == 0:
+		op = c.singlePut()
+	case c.world.Plan.Leases && n < storeShare:
 		op = c.drawWithLeases()
-	} else {
+	default:
 		op = c.draw(n)
 	}
 	if c.world.Plan.Counts && c.random.IntN(6) == 0 {
@@ -263,7 +266,7 @@ func (c *client) oversized() operation {
 func (o *operation) unique() bool {
 	switch o.request.(type) {
 	case check.Put, check.Swap, check.Append:
-		return true
+		return o.session.ID == 0 // A session repeats its writes.
 	}
 	return false
 }

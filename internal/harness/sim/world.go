@@ -73,7 +73,7 @@ type World struct {
 	lull time.Duration
 	// memberRequests are the requested membership changes.
 	memberRequests []*memberRequest
-	// program is the highest entry format that the newest binary supports, and raises are the
+	// program is the highest entry format of the binary that was last rolled out to all nodes, and raises are the
 	// requests to activate a format.
 	program uint32
 	raises  []*formatRequest
@@ -102,7 +102,7 @@ const (
 // NewWorld returns the world of a plan, before any event. If record is true, the events are kept
 // for a trace.
 func NewWorld(p Plan, record bool, logger *slog.Logger) *World {
-	w := &World{Plan: p, program: config.HighestFormat, random: rand.New(rand.NewPCG(p.Seed, 0x5eed)),
+	w := &World{Plan: p, program: p.formatOf(p.Nodes - 1), random: rand.New(rand.NewPCG(p.Seed, 0x5eed)),
 		endedFaults: make([]bool, len(p.Faults)), targets: make([]faultTargets, len(p.Faults)), cuts: map[way]int{},
 		holds: map[way]int{}, appendHolds: map[way]int{}, accessModels: []*accessModel{{}},
 		authors: map[uint64][]author{}}
@@ -113,6 +113,7 @@ func NewWorld(p Plan, record bool, logger *slog.Logger) *World {
 	for at := range w.laws.indexOf {
 		w.laws.indexOf[at] = map[uint64]raft.Index{}
 	}
+	w.laws.packs = packChecks{w.newMachine(), map[raft.Index][]packedPut{}, map[uint64]bool{}}
 	if p.Streams.Count > 0 {
 		w.streams = newStreamModel(w)
 	}
@@ -132,7 +133,8 @@ func NewWorld(p Plan, record bool, logger *slog.Logger) *World {
 	}
 	for i, s := range w.servers {
 		l := &host{Server: s, world: w, clock: newHostClock(&w.Cluster.clock, 0)}
-		l.format, l.knows = w.program, w.program
+		l.format = p.formatOf(min(i, p.Nodes-1))
+		l.knows = l.format
 		if i < p.Nodes {
 			l.clock.skew = p.Skew[i]
 		}

@@ -26,6 +26,8 @@ func DrawWithWrongClock(seed uint64) Plan {
 	p.drawThroughout(JumpClock, r)
 	p.CleanupAge = d.CleanupAge
 	p.Held = d.Held
+	p.Upgraded = d.Upgraded
+	p.Crowds = d.Crowds
 	return p
 }
 

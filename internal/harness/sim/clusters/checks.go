@@ -68,6 +68,7 @@ func (h *host) checkReplica(r *replica.Group) {
 	if !state.Ready || h.stray {
 		return
 	}
+	h.checkFormat(r, g)
 	h.cluster.checkBallot(ballot{group: g.ID, term: state.Term}, h.id)
 	members := r.Members()
 	if members.ID.Index > r.Committed() || members.ID.Index < g.committed.ID.Index || g.dropping {

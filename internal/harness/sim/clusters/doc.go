@@ -17,6 +17,7 @@
 //   - a member that has answered one keeps answering until it crashes;
 //   - a group has its full set of voters before its first write, and a new ID;
 //   - a group acknowledges nothing after its drop has completed, and no voter deletes its files before;
+//   - only a group with which nodes of this release have formed a cluster exceeds the base entry format;
 //   - a node gets only the votes that the operator has asked for;
 //   - the cluster converges to the operator's intent, and its catalog loops then stay idle.
 //

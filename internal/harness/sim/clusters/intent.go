@@ -37,6 +37,8 @@ type cluster struct {
 	groups []*group
 	// votes has the choice on each ballot. A ballot without a voter has the term's leader.
 	votes map[ballot]node.NodeID
+	// hadOlderFounder: a founder began with the previous release.
+	hadOlderFounder bool
 }
 
 // group is the same for a group.
@@ -57,6 +59,9 @@ type group struct {
 	barred map[*host]bool
 	// dropping is set when the operator begins to drop it, and dropped when that has completed.
 	dropping, dropped bool
+
+	// restoredFormat is the entry format of the backup from which it was last restored, or 0.
+	restoredFormat uint32
 
 	// committed are the latest members that a leader had committed.
 	committed raft.ConfigurationEntry

@@ -31,6 +31,7 @@ const (
 	returnedAnswers   = "local read of a group that has returned to a node"
 	notBegunAnswers   = "local read of a group that has not begun"
 	catalogReelected  = "catalog changed its leader"
+	formedAtHighest   = "group formed at the highest format"
 )
 
 // The situations that are too rare for [EnoughRuns]. Tests have a plan for each.
@@ -75,7 +76,7 @@ func (r Reached) Missing() []string {
 	all := []string{
 		string(BySeeds), string(ByPeers), string(Alone), killed, powerCut, cutInClusterFile, diskFull, partitioned,
 		framesHeld, framesLost, loopDelayed, nameReused, addressReused, filesDeleted, snapshotInstalled,
-		copyLacksGroup, copyLacksCatalog, founderStopped, catalogReelected,
+		copyLacksGroup, copyLacksCatalog, founderStopped, catalogReelected, formedAtHighest,
 	}
 	for _, step := range slices.Sorted(maps.Keys(steps)) {
 		all = append(all, string(step))

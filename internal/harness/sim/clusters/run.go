@@ -107,7 +107,9 @@ func (w *world) found() {
 		names = names[:1]
 	}
 	w.main = w.newCluster(w.plan.Founding, names)
+	w.drawOlderFounder()
 	w.await("the cluster is not founded", func() error { return need(w.main.groups[0].last > 0, "no write succeeds") })
+	w.upgradeFounders()
 	w.reached[string(w.plan.Founding)]++
 }
 

@@ -35,6 +35,7 @@ func (w *world) loseAllDisks() bool {
 		g.committed = raft.ConfigurationEntry{}
 		g.history = nil
 		g.followed = 0
+		g.restoredFormat = c.leader(g).replica(g).Format()
 	}
 	lineage := c.hosts[0].node.Lineage()
 	unreachable := w.oneIn(2)

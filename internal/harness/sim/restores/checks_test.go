@@ -25,6 +25,7 @@ const (
 	createdAnew violation = "a group's name is given to a new one"
 	changedID   violation = "a group has another ID or number of replicas"
 	leftGroup   violation = "a group exists after a failed restore or a drop"
+	raised      violation = "a store that was created at run time exceeds the base format"
 	leftFiles   violation = "staged files remain"
 	noService   violation = "the cluster does not recover"
 )
@@ -219,6 +220,9 @@ func (r *run) checkGroup(g *group) {
 			h := m.host.Load()
 			if g.log && h.Group(g.name) == nil {
 				return nil
+			}
+			if replica := h.Group(g.name); replica != nil && replica.Format() > datadir.BaseFormat {
+				r.failf(raised, "%s has format %d on %s", g.name, replica.Format(), m.name)
 			}
 			_, err := r.checkRead(ctx, open(h, g), g, kv.RangeOptions{})
 			return err
