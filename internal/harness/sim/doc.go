@@ -80,6 +80,8 @@
 //   - a replica's streams differ from a model, or it loses a retained message (streams_checks.go);
 //   - a log is trimmed past its engine's durable state or its newest snapshot, or a lagging engine is flushed
 //     without need, or its checkpoints come too early or too late (held.go);
+//   - a pack of puts differs from those puts alone, or is committed below its entry format (packs.go);
+//   - the entry format is raised without a reason (formats.go);
 //   - a topic index does not find exactly what is committed (topics.go);
 //   - production code panics.
 //

@@ -15,12 +15,21 @@ import (
 // In plans with Crowds, the clients send more single puts, with their leases and in their sessions too. Such a put often
 // reaches its node together with others, so that the leader packs them.
 
+// drawsSinglePut decides whether the next operation is a singlePut. A client seldom has a lease, and makes use of it.
+func (c *client) drawsSinglePut() bool {
+	oneIn := 6
+	if c.owner.lease != 0 {
+		oneIn = 2
+	}
+	return c.world.Plan.Crowds && c.random.IntN(oneIn) == 0
+}
+
 // singlePut draws a put that is not in a transaction.
 func (c *client) singlePut() operation {
-	switch n := c.random.IntN(3); {
-	case c.owner.lease == 0, n == 0:
+	switch {
+	case c.owner.lease == 0:
 		return c.put()
-	case n == 1:
+	case c.random.IntN(3) == 0:
 		return c.leasedPut()
 	}
 	return c.sessionPut()

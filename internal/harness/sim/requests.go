@@ -139,14 +139,22 @@ func (d *ownRequest) fail(err error) {
 	w := d.world
 	d.wait, d.again = wait{}, w.Now()+ownRequestEvery
 	d.err = err
-	var elsewhere *raft.NotLeaderError
 	d.served = d.served || errors.Is(err, model.ErrQuota) // the group has decided on it
-	answer, _ := errors.AsType[*rpc.Error](err)
-	refused := errors.As(err, new(*model.InvalidError)) || (answer != nil && answer.Code == rpc.CodeDenied)
-	if d.op.body == nil || refused || errors.As(err, &elsewhere) || errors.Is(err, node.ErrBusy) ||
-		errors.Is(err, node.ErrDiskFull) {
+	if d.op.body == nil || wasNotExecuted(err) {
 		w.history.Fail(d.op.id, int64(w.Now()))
 	} else {
 		w.history.Lose(d.op.id, int64(w.Now()))
 	}
+}
+
+// wasNotExecuted reports whether an error shows that a write has no effect.
+func wasNotExecuted(err error) bool {
+	if errors.Is(err, node.ErrUncertain) {
+		return false // That of a forwarded write may wrap any of the errors below.
+	}
+	if answer, ok := errors.AsType[*rpc.Error](err); ok {
+		return answer.Code == rpc.CodeDenied
+	}
+	return errors.As(err, new(*raft.NotLeaderError)) || errors.As(err, new(*model.InvalidError)) ||
+		errors.Is(err, node.ErrBusy) || errors.Is(err, node.ErrDiskFull)
 }

@@ -81,7 +81,7 @@ func (c *client) drawOperation() operation {
 
 func (c *client) drawWithoutStreams(n int) (op operation) {
 	switch {
-	case c.world.Plan.Crowds && c.random.IntN(6) == 0:
+	case c.drawsSinglePut():
 		op = c.singlePut()
 	case c.world.Plan.Leases && n < storeShare:
 		op = c.drawWithLeases()
