@@ -317,6 +317,9 @@ func TestAJointConfigurationIsLeft(t *testing.T) {
 				})
 				disturb(m)
 				m.startAll()
+				// Above the base format, a leader adds only nodes that have told it their formats.
+				m.meet(m.servers[3])
+				m.meet(m.servers[4])
 				m.change(
 					raft.MemberChange{
 						Kind:      raft.AddVoter,
