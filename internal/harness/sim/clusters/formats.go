@@ -36,6 +36,7 @@ func (h *host) checkFormat(r *replica.Group, g *group) {
 	format := r.Ledger().Format()
 	switch {
 	case format <= datadir.BaseFormat:
+	case g.dropping: // It stops counting as declared once its name is reused.
 	case !g.declared:
 		violate("%v has format %d in group %q, which was created at run time", h, format, g.Name)
 	case g.restoredFormat != 0 && format > g.restoredFormat:
