@@ -18,7 +18,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
-	"github.com/ledgerkv/ledgerkv/internal/node/config"
+	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/access"
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
@@ -51,7 +51,7 @@ func TestADroppedStoreLeavesNothingBehind(t *testing.T) {
 			before := hostGoroutines()
 			create(t, c, kv.NewGroup{Name: "acme"})
 			s := c.Host(0).Store("acme")
-			require.EqualValues(t, config.HighestFormat, s.Group().Format())
+			require.EqualValues(t, datadir.BaseFormat, s.Group().Format())
 			put := func(tx *kv.Tx) error {
 				tx.Put(groupKey, nil)
 				return nil

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/disk"
+	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
 	"github.com/ledgerkv/ledgerkv/internal/node/admission"
 	"github.com/ledgerkv/ledgerkv/internal/node/clustertest"
 	"github.com/ledgerkv/ledgerkv/internal/node/config"
@@ -30,7 +31,7 @@ func TestTheSameSeedsFoundRejoinAndGrow(t *testing.T) {
 			c.Run("n3")
 			c.WaitJoined()
 			id, index := c.Nodes["n1"].Lineage(), c.Propose("kv", "first").Index
-			require.EqualValues(t, config.HighestFormat, c.Leader("kv").Format())
+			require.EqualValues(t, datadir.BaseFormat, c.Leader("kv").Format())
 			for _, name := range []raft.NodeID{"n1", "n4", "n1", "n2", "n3"} {
 				c.Wipe(name)
 				c.Run(name)

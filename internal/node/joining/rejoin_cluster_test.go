@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/disk"
+	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
 	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
 	"github.com/ledgerkv/ledgerkv/internal/node/clustertest"
 	"github.com/ledgerkv/ledgerkv/internal/node/config"
@@ -67,7 +68,7 @@ func TestRejoinDoesNotChangeTheFirstStart(t *testing.T) {
 		}
 		clustertest.TwoLeaders(t, c)
 		c.RequireVoters("n1", "n1", "n2", "n3")
-		require.EqualValues(t, config.HighestFormat, c.Leader("kv").Ledger().Format())
+		require.EqualValues(t, datadir.BaseFormat, c.Leader("kv").Ledger().Format())
 	})
 }
 
@@ -174,7 +175,7 @@ func TestARejoiningNodeMustKnowOnlyTheFormatsOfItsGroups(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, ctx := clustertest.Running(t), clustertest.Context(t)
 		c.Wipe("n2")
-		n2 := c.Rejoin("n2", func(o *config.Options) { o.Format = config.HighestFormat - 1 })
+		n2 := c.Rejoin("n2", func(o *config.Options) { o.Format = datadir.BaseFormat - 1 })
 		err := n2.WaitJoined(ctx)
 		require.ErrorIs(t, err, config.ErrJoinRefused)
 		require.ErrorContains(t, err, `group "kv" has entry format`)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
 	"github.com/ledgerkv/ledgerkv/internal/node/config"
 	"github.com/ledgerkv/ledgerkv/internal/node/request"
 	"github.com/ledgerkv/ledgerkv/raft"
@@ -68,7 +69,7 @@ func retainingStore(from raft.Index) config.GroupOptions {
 func newRetainingLeader(t *testing.T) *handNode {
 	h := newHandNode(t, 1, retainingStore(40))
 	h.lead()
-	require.EqualValues(t, config.HighestFormat, h.r.CommittedFormat())
+	require.EqualValues(t, datadir.BaseFormat, h.r.CommittedFormat())
 	for h.r.Ledger.Last().Index < 100 {
 		h.submit(strings.Repeat("x", 4000))
 		h.settle()
