@@ -26,6 +26,7 @@ func (b *batch) visit(left statemachine.RangeOptions, fn func(statemachine.Item)
 		if (keyRange{left.From, left.To}).isName() && b.scope.lacks(left.From, b.next.revision) {
 			return nil
 		}
+		b.engine.store.blocks.noteRead(tableBlockBytes)
 		var seen []byte
 		scan := b.engine.scan(b.scope, left, b.next.revision)
 		item, ok, err := scan.next()

@@ -8,7 +8,7 @@ import (
 
 // head holds the fields of a key's latest version that a write or a comparison needs.
 type head struct {
-	// name identifies the key by 88 bits of an unpredictable hash, of which up to 3 also select its set.
+	// name identifies the key by 88 bits of an unpredictable hash, of which some also select its sets.
 	// A collision is as unlikely as damage that no checksum detects.
 	name headName
 	// body has varints: 1 more than the version count, the revision, its distance from the key's creation, the size and
@@ -33,7 +33,8 @@ const (
 	secondHead
 )
 
-// appendHeadBody appends the varints of head.body. Only deletes need the size, so it does not get a second head.
+// appendHeadBody appends the varints of head.body. Only deletes and quotas need the size, so it is left out
+// if it would cost another head.
 func appendHeadBody(dst []byte, h *keyHead) []byte {
 	if h.deleted {
 		return binary.AppendUvarint(append(dst, deletedHead), uint64(h.mod))
@@ -41,10 +42,13 @@ func appendHeadBody(dst []byte, h *keyHead) []byte {
 	for _, n := range [...]uint64{h.version + 1, uint64(h.mod), uint64(h.mod - h.create)} {
 		dst = binary.AppendUvarint(dst, n)
 	}
-	if body := appendSizeAndLease(dst, h.size, h.lease); len(body) <= headBodyBytes {
-		return body
+	with := len(appendSizeAndLease(dst, h.size, h.lease))
+	without := appendSizeAndLease(dst, 0, h.lease)
+	costsAHead := with > headBodyBytes && len(without) <= headBodyBytes
+	if costsAHead || with > joinedBodyBytes {
+		return without
 	}
-	return appendSizeAndLease(dst, 0, h.lease)
+	return appendSizeAndLease(dst, h.size, h.lease)
 }
 
 // appendSizeAndLease appends twice the size, plus 1 if a lease follows.

@@ -74,8 +74,8 @@ func (k headKey) second() *headKey {
 	return &k
 }
 
-// find sets *latest to a key's head, if it has one. Otherwise absent reports whether it is certain that the key was
-// never kept, or last kept as deleted.
+// find sets *latest to a key's head, if it has one. Otherwise absent reports that the key's shard has dropped no live
+// key.
 func (h *heads) find(k *headKey, latest *keyHead) (found, absent bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

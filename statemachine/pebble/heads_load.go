@@ -59,20 +59,17 @@ func (e *Engine) loadHeads() error {
 	h := e.store.cache.heads
 	h.setLoading(true) // First, so that the scan sees every delete whose head was dropped.
 	defer h.setLoading(false)
+	h.freeDeleted()
 	v, err := e.view(statemachine.Latest)
 	if err != nil {
 		return err
 	}
 	v.scope.heads.tried.Store(true)
 	var scratch []byte
-	keys, complete := 0, true
+	complete := true
 	err = v.visitNewest(nil, false, func(item statemachine.Item) bool {
-		keys++
 		k, latest := h.keyOf(v.scope.number, item.Key, &scratch), headOf(&statemachine.Event{Item: item})
-		complete = h.fill(&k, &latest)
-		if keys%1024 == 0 && e.isClosed() { // Close waits for the view.
-			complete = false
-		}
+		complete = h.fill(&k, &latest) && !e.isClosed() // Close waits for the view.
 		return complete
 	})
 	err = cmp.Or(err, v.close())
@@ -84,6 +81,19 @@ func (h *heads) setLoading(loading bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.loading = loading
+}
+
+// freeDeleted frees the heads of deleted keys, whose slots a load can't reuse. It must precede the load's scan, which
+// then sees those deletes.
+func (h *heads) freeDeleted() {
+	if !h.used.Load() {
+		return // Reading the shards would make their memory resident.
+	}
+	for i := range h.shards {
+		h.mu.Lock()
+		h.shards[i].freeDeleted()
+		h.mu.Unlock()
+	}
 }
 
 // fill adds a version that the load has read, unless the key has a head. That is then newer, or the cache has the key.

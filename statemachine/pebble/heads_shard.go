@@ -95,6 +95,16 @@ func (s *headShard) evict(k *headKey) *head {
 	return &s.setsOf(k)[s.lost%2][s.lost/2%headWays]
 }
 
+func (s *headShard) freeDeleted() {
+	for i := range s.sets {
+		for way := range s.sets[i] {
+			if h := &s.sets[i][way]; h.body[0] == deletedHead {
+				*h = head{}
+			}
+		}
+	}
+}
+
 // takeOver adds the heads of a smaller shard.
 func (s *headShard) takeOver(old *headShard) {
 	for i := range old.sets {

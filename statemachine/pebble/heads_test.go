@@ -148,6 +148,27 @@ func TestHeadsOfDeletedKeysMakeWay(t *testing.T) {
 	}
 }
 
+func TestALoadReusesTheSlotsOfEarlierDeletes(t *testing.T) {
+	t.Parallel()
+	h := newHeads(48 << 10)
+	newCache(16<<10, h).allowGrowth(0, 0)
+	for n := range 50_000 {
+		h.keep(headKeyOf(h, 1, n), &keyHead{deleted: true, mod: 2})
+	}
+	h.setLoading(true)
+	h.freeDeleted()
+	for n := range 500 {
+		require.True(t, h.fill(headKeyOf(h, 2, n), &keyHead{create: 1, mod: 1, version: 1}))
+	}
+}
+
+func TestAKeyThatNeedsTwoHeadsKeepsItsSize(t *testing.T) {
+	t.Parallel()
+	restored := keyHead{create: 1, mod: 1 << 51, version: 2, size: 100}
+	got, _ := readHeadBody(appendHeadBody(nil, &restored))
+	require.Equal(t, restored, got)
+}
+
 // The load reads a key, and adds it only after the key was deleted and many others have come and gone.
 func TestALoadDoesNotBringBackADeletedKey(t *testing.T) {
 	t.Parallel()

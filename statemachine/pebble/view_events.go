@@ -70,6 +70,7 @@ func (w *eventWalk) visit(ev statemachine.Event) {
 // stored visits the changes up to a revision that Pebble has.
 func (w *eventWalk) stored(last statemachine.Revision) error {
 	e := w.view.engine
+	e.store.blocks.noteRead(tableBlockBytes)
 	iter, err := e.store.db.NewIter(&pebble.IterOptions{
 		LowerBound: e.ns.blockKey(w.rev, w.sub), UpperBound: e.ns.table(tableBlocks + 1),
 	})
