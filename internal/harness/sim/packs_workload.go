@@ -12,7 +12,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/node"
 )
 
-// In plans with Crowds, the clients send more single puts, with their leases and in their sessions too. Such a put often
+// In plans with Crowds, the clients send more single puts, also with leases and in sessions. Such a put often
 // reaches its node together with others, so that the leader packs them.
 
 // drawsSinglePut decides whether the next operation is a singlePut. A client seldom has a lease, and makes use of it.
