@@ -115,7 +115,7 @@ func TestDecodeRecordChecksFields(t *testing.T) {
 		"version":       func(b []byte) { b[2] = 2 },
 		"kind":          func(b []byte) { b[3] = 6 },
 		"no kind":       func(b []byte) { b[3] = 0 },
-		"flags":         func(b []byte) { b[4] = 1 },
+		"flags":         func(b []byte) { b[4] = 2 },
 		"index":         func(b []byte) { b[8] = 0 },
 		"term":          func(b []byte) { b[16] = 0 },
 		"position":      func(b []byte) { b[24] = 81 },
