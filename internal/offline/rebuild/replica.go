@@ -174,7 +174,7 @@ func (b Log) StartAt(base raft.Base, engineEpoch uint64) error {
 }
 
 // CopyRecords verifies the records against their own checksum chain, and appends them. They keep
-// their indexes, terms, times and positions. They also keep their checksums, unless the log begins
+// their indexes, terms, flags, times and positions. They also keep their checksums, unless the log begins
 // at its first entry and the cluster has a new name, from which the chain starts.
 func (b Log) CopyRecords(ctx context.Context, data *Replica) error {
 	tip := TipOf(data.Base)
@@ -183,7 +183,11 @@ func (b Log) CopyRecords(ctx context.Context, data *Replica) error {
 		for i := 0; i < len(records) && err == nil; i++ {
 			r := &records[i]
 			entry := raft.Entry{ID: r.ID, Kind: r.Kind, Size: uint32(len(r.Raw)), Body: r.Body}
-			_, err = b.Append(entry, r.BodyCRC, r.Time)
+			write := b.Append
+			if r.Flags != 0 { // The flag of a pack is the only one, and the checksum covers it.
+				write = b.AppendPack
+			}
+			_, err = write(entry, r.BodyCRC, r.Time)
 		}
 		tip = next
 		if err != nil || b.UnsyncedBytes() < flushBytes {

@@ -31,7 +31,8 @@ func TestARestoreReachesEveryRevisionInsideAPack(t *testing.T) {
 			})
 		}
 		callers.Wait()
-		require.Less(t, int(s.Group().Applied()-firstEntry), puts, "some puts share an entry")
+		lastEntry := s.Group().Applied()
+		require.Less(t, int(lastEntry-firstEntry), puts, "some puts share an entry")
 		want := map[kv.Revision][]kv.Item{}
 		for keys.Revision = first; keys.Revision <= first+puts; keys.Revision++ {
 			page, err := s.Range(ctx, keys)
@@ -39,6 +40,16 @@ func TestARestoreReachesEveryRevisionInsideAPack(t *testing.T) {
 			want[keys.Revision] = page.Items
 		}
 		time.Sleep(30 * time.Second)
+
+		// A restored cluster continues its archive, so it needs the same checksums.
+		restored := p.restore(kv.RestoreArchiveOptions{}).Store("kv").Group()
+		for i := firstEntry; i <= lastEntry; i++ {
+			original, err := s.Group().Record(i)
+			require.NoError(t, err)
+			copied, err := restored.Record(i)
+			require.NoError(t, err)
+			require.Equal(t, original.Raw, copied.Raw)
+		}
 
 		keys.Revision = kv.Latest
 		for revision, items := range want {
