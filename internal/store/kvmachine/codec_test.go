@@ -207,6 +207,8 @@ func encode(c *command) []byte {
 		return AppendCompact(nil, c.revision)
 	case commandTxn:
 		return AppendTxn(nil, c.txn)
+	case commandPack:
+		return appendPack(nil, c.puts)
 	}
 	return AppendSingle(nil, c.op)
 }
@@ -297,8 +299,8 @@ func TestNothingOfTheCommandBeforeIsLeft(t *testing.T) {
 	var reused command
 	for _, first := range entries {
 		for _, second := range entries {
-			require.NoError(t, reused.decode(first.body, FormatCounts))
-			require.NoError(t, reused.decode(second.body, FormatCounts))
+			require.NoError(t, reused.decode(first.body, FormatPacks))
+			require.NoError(t, reused.decode(second.body, FormatPacks))
 			require.Equal(t, second.body, encode(&reused), "%s after %s", second.name, first.name)
 		}
 	}
@@ -342,7 +344,11 @@ func FuzzDecode(f *testing.F) {
 	f.Fuzz(func(t *testing.T, body []byte) {
 		original := string(body)
 		var c command
-		if err := c.decode(body, FormatPacks); err != nil {
+		format := uint32(FormatCounts) // encode lacks the later commands, but for packs.
+		if IsPack(body) {
+			format = FormatPacks
+		}
+		if err := c.decode(body, format); err != nil {
 			var invalid *model.InvalidError
 			if !errors.As(err, &invalid) {
 				t.Fatalf("decoding %x failed with %T %v, expected an *model.InvalidError", body, err, err)
