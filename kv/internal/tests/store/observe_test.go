@@ -297,12 +297,17 @@ func TestAnAuditLogThatCannotBeOpenedFailsTheStart(t *testing.T) {
 func TestAuditLogRecordsAProgramsOwnAdministration(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "audit.log")
 	synctest.Test(t, func(t *testing.T) {
+		format := uint32(config.HighestFormat)
 		c := kvtest.NewWith(t, 3, kvtest.Options{Configure: func(i int, opts *kv.HostOptions) {
-			opts.Node.Format = config.HighestFormat + 1
-			if i == 0 {
+			opts.Node.Format = format
+			if i == 0 && format > config.HighestFormat {
 				opts.Observe.AuditLog = path
 			}
 		}})
+		format++ // A new cluster would begin at that format.
+		for i := range c.Size() {
+			c.Restart(i)
+		}
 		c.SetLeader(0)
 		ctx, host, store := t.Context(), c.Host(0), c.Store(0)
 		for range 2 { // The second calls change nothing.
