@@ -42,11 +42,13 @@ func TestARestoreReachesEveryRevisionInsideAPack(t *testing.T) {
 		time.Sleep(30 * time.Second)
 
 		// A restored cluster continues its archive, so it needs the same checksums.
-		restored := p.restore(kv.RestoreArchiveOptions{}).Store("kv").Group()
+		restored := p.restore(kv.RestoreArchiveOptions{}).Store("kv")
+		_, err := restored.Get(ctx, []byte("k")) // Record doesn't wait until the log is known to be committed.
+		require.NoError(t, err)
 		for i := firstEntry; i <= lastEntry; i++ {
 			original, err := s.Group().Record(i)
 			require.NoError(t, err)
-			copied, err := restored.Record(i)
+			copied, err := restored.Group().Record(i)
 			require.NoError(t, err)
 			require.Equal(t, original.Raw, copied.Raw)
 		}
