@@ -24,6 +24,8 @@ type sessionState struct {
 	results []keptResult
 	// bytes is the memory of their values.
 	bytes int64
+	// large counts the results of at least largeResult bytes.
+	large int
 }
 
 // keptResult is the stored result of a write.
@@ -83,7 +85,11 @@ func (s *sessionState) keep(
 				return err
 			}
 			s.bytes -= int64(cap(r.value))
+			s.large--
 			r.sequence, r.value = 0, nil
+		}
+		if s.large == 0 { // The other slots have nothing to remove.
+			break
 		}
 	}
 	if place == len(s.results) {
@@ -98,9 +104,18 @@ func (s *sessionState) keep(
 	value = binary.LittleEndian.AppendUint64(value, lowest)
 	value = binary.LittleEndian.AppendUint64(value, uint64(revision))
 	value = appendResult(append(value, subject...), withoutMessage(data))
-	s.bytes += int64(cap(value) - cap(r.value))
-	r.sequence, r.value = sequence, value
+	s.setValue(r, value)
+	r.sequence = sequence
 	return setAttribute(batch, r.key, r.value)
+}
+
+// setValue replaces the value of a slot that has no large one.
+func (s *sessionState) setValue(r *keptResult, value []byte) {
+	s.bytes += int64(cap(value) - cap(r.value))
+	if len(value) >= largeResult {
+		s.large++
+	}
+	r.value = value
 }
 
 // load reads a result from its attribute. The result written last determines what is acknowledged.
@@ -108,12 +123,8 @@ func (s *sessionState) load(place int, a statemachine.Attribute) {
 	for len(s.results) <= place {
 		s.results = append(s.results, keptResult{})
 	}
-	s.results[place] = keptResult{
-		sequence: binary.LittleEndian.Uint64(a.Value),
-		key:      bytes.Clone(a.Key),
-		value:    bytes.Clone(a.Value),
-	}
-	s.bytes += int64(cap(s.results[place].value))
+	s.results[place] = keptResult{sequence: binary.LittleEndian.Uint64(a.Value), key: bytes.Clone(a.Key)}
+	s.setValue(&s.results[place], bytes.Clone(a.Value))
 	s.acknowledged = max(s.acknowledged, binary.LittleEndian.Uint64(a.Value[8:]))
 }
 

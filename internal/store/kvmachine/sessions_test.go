@@ -79,6 +79,24 @@ func TestASessionForgetsLargeResults(t *testing.T) {
 	require.Equal(t, statemachine.Revision(51), m.engine.Revision(), "the last one is still known")
 }
 
+func TestALargeResultIsForgottenBehindASmallOne(t *testing.T) {
+	t.Parallel()
+	for _, reopen := range []bool{false, true} {
+		m := newFed(t)
+		m.ok(AppendGrant(nil, 7, time.Second))
+		m.ok(AppendPut(nil, []byte("large"), make([]byte, 8*largeResult)))
+		put := AppendPut(nil, []byte("k"), nil)
+		m.ok(inOne(put, 7, 1, 1))
+		m.ok(inOne(AppendTxn(nil, model.Do(model.Get([]byte("large")), model.Put([]byte("k"), nil))), 7, 2, 1))
+		if reopen {
+			require.NoError(t, m.load(false))
+		}
+		before := len(m.snapshot())
+		m.ok(inOne(put, 7, 3, 3))
+		require.Less(t, len(m.snapshot()), before-4*largeResult)
+	}
+}
+
 // TestLeasesThatEndedTakeNoMemory: neither those of long TTLs nor those that no reading of the
 // clock has seen.
 func TestLeasesThatEndedTakeNoMemory(t *testing.T) {
