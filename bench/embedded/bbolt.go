@@ -66,6 +66,23 @@ func (db boltDB) InsertUser(_ context.Context, user indexed.User) error {
 	return db.Batch(func(tx *bbolt.Tx) error { return insert(boltTx{tx.Bucket(bucket)}, user) })
 }
 
+// replace overwrites rows whose indexed values are unchanged.
+func (db boltDB) replace(users []indexed.User) error {
+	return db.Update(func(tx *bbolt.Tx) error {
+		b := tx.Bucket(bucket)
+		for i := range users {
+			row, err := codec.Marshal(&users[i])
+			if err != nil {
+				return err
+			}
+			if err := b.Put(numberKey('r', users[i].ID), row); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
 func (db boltDB) QueryUsers(_ context.Context, org int64) (rows int, err error) {
 	err = db.View(func(tx *bbolt.Tx) (err error) {
 		rows, err = query(boltTx{tx.Bucket(bucket)}, org, db.decode)

@@ -107,7 +107,11 @@ func (n *node) Do(context.Context, *load.Op) (load.Done, error) {
 	return load.Done{}, load.ErrUnsupported
 }
 
-// readingNode is a node whose database is an indexed.Reader.
+// readingNode is a node whose database is bbolt.
 type readingNode struct{ *node }
 
 func (n readingNode) Reader() indexed.Reader { return n.database.(indexed.Reader) }
+
+func (n readingNode) ReplaceUsers(_ context.Context, users []indexed.User) error {
+	return n.database.(boltDB).replace(users)
+}

@@ -42,7 +42,10 @@ func TestEverySystemKeepsItsRowsAndRefusesDuplicates(t *testing.T) {
 				require.Equal(t, want, found, "organization %d", org)
 			}
 			if system.Info().Can(load.OneNode, indexed.Read) {
-				checkReads(t, cluster.(indexed.Readable).Reader(), append(users, indexed.NewUser(rows, orgs)))
+				readable := cluster.(indexed.Readable)
+				users[1].Created++
+				require.NoError(t, readable.ReplaceUsers(ctx, users[1:2]))
+				checkReads(t, readable.Reader(), append(users, indexed.NewUser(rows, orgs)))
 			}
 		})
 	}

@@ -13,6 +13,16 @@ import (
 // Reader implements indexed.Readable.
 func (c *cluster) Reader() indexed.Reader { return reader{c.replica(0)} }
 
+// ReplaceUsers implements indexed.Readable.
+func (c *cluster) ReplaceUsers(ctx context.Context, rows []indexed.User) error {
+	return kv.Update(ctx, c.replica(0), func(tx *kv.Tx) error {
+		for _, u := range rows {
+			users.Put(tx, u.ID, u)
+		}
+		return nil
+	})
+}
+
 // reader is an indexed.Reader.
 type reader struct{ db kv.DB }
 

@@ -39,8 +39,9 @@ func (c *cluster) putRouted(ctx context.Context, op *load.Op) error {
 }
 
 // Handle implements indexed.Routed.
-func (c *cluster) Handle() indexed.Reader {
-	return reader{c.seats[0].local.Load().host.DB(groupName(false, 0))}
+func (c *cluster) Handle(ctx context.Context) (indexed.Reader, error) {
+	db := c.seats[0].local.Load().host.DB(groupName(false, 0))
+	return reader{db}, table.Prepare(ctx, db, users)
 }
 
 // QueryInTx implements indexed.Routed.

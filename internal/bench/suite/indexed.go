@@ -44,7 +44,10 @@ func indexedTable() workload {
 // orgs returns the number of organizations among the loaded rows.
 func (c *cell) orgs() int64 {
 	rows := uint64(indexedRows)
-	if slices.Contains(readWorkloads, c.Workload) {
+	switch {
+	case c.Workload == versionedReads:
+		rows = versionedRows
+	case slices.Contains(readWorkloads, c.Workload):
 		rows = readRows
 	}
 	return int64(cmp.Or(c.Rows, scaled(rows, c.Scale)) / indexed.RowsPerOrg)
@@ -175,17 +178,33 @@ func (c *cell) repeatedly(ctx context.Context, p report.Point, phase load.Phase,
 	if !slices.Contains(c.Points, p) {
 		return nil
 	}
+	m, err := c.measureCalls(ctx, p, phase, operation)
+	if err != nil {
+		return err
+	}
+	return c.foundStep(p, m)
+}
+
+// measureCalls returns what repeatedly reports.
+func (c *cell) measureCalls(
+	ctx context.Context, p report.Point, phase load.Phase, operation calls,
+) (load.Measure, error) {
 	phase.Source = func(int) load.Source { return operation }
 	phase.Device = c.Dir
 	phase.Progress = func(ended uint64) { _ = c.tell(message{Point: p, Ended: ended}) } // as in loops
 	m, err := c.profiled(ctx, p, operation, phase)
-	if err != nil {
-		return err
+	if err != nil || (phase.Rate > 0 && m.Ended > 0) {
+		return m, err
 	}
-	if m.Ended == 0 || (m.Failed > 0 && phase.Rate == 0) {
+	return m, failure(p, m)
+}
+
+// failure returns an error if an operation of a step has failed, or none has ended.
+func failure(p report.Point, m load.Measure) error {
+	if m.Ended == 0 || m.Failed > 0 {
 		return stepError{p, fmt.Errorf("%d operations ended and %d failed: %s", m.Ended, m.Failed, m.FirstError)}
 	}
-	return c.foundStep(p, m)
+	return nil
 }
 
 // foundStep reports a step, unless it only ran to prepare the following ones.

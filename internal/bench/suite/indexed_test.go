@@ -49,7 +49,8 @@ func TestTablesMeasureEveryStepOfEveryPeerInOneCell(t *testing.T) {
 		}
 	}
 	want := map[string]int{
-		"indexed": 8, indexedReads: 8, uncachedReads: 2, followerReads: 4, "idle-worker": 2, "many-stores": 2,
+		"indexed": 8, indexedReads: 8, versionedReads: 8, uncachedReads: 2, followerReads: 4,
+		"idle-worker": 2, "many-stores": 2,
 	}
 	require.Equal(t, want, cells)
 }

@@ -223,7 +223,11 @@ func estimate(cells []*cell) time.Duration {
 				sum += c.WarmUp + c.Window + time.Duration(c.orgs()*indexed.RowsPerOrg/fillRate/2)*time.Second
 			case slices.Contains(readWorkloads, w.Name), w.Name == firstUse:
 				loading := time.Duration(c.orgs()*indexed.RowsPerOrg/fillRate) * time.Second
-				sum += c.WarmUp + c.Window + loading/time.Duration(len(c.Points))
+				rounds := 1
+				if w.allRounds {
+					rounds = c.Rounds
+				}
+				sum += time.Duration(rounds)*(c.WarmUp+c.Window) + loading/time.Duration(len(c.Points))
 			case w.Name == "bank":
 				loading := time.Duration(bankBranches*accountsPerBranch*c.Scale/bulkFillRate) * time.Second
 				sum += 2*c.WarmUp + c.Window + loading/time.Duration(len(c.Points))

@@ -165,7 +165,7 @@ func Define(flags *flag.FlagSet, running bool) *Settings {
 	flags.BoolVar(&s.transactions, "transactions", false, "measure only the comparisons with PostgreSQL")
 	flags.Uint64Var(&s.rows, "rows", 0,
 		"`number` of rows in the workloads indexed and first-use (default 1000000),\n"+
-			"and in indexed-reads, uncached-reads and follower-reads (200000)")
+			"in indexed-reads, uncached-reads and follower-reads (200000), and in versioned-reads (20000)")
 	flags.Uint64Var(&s.stores, "stores", 0, "`number` of stores in many-stores (default 1000) and placed-workers (100)")
 	flags.DurationVar(&s.period, "period", 0,
 		"time between a store's updates in many-stores, and the window of idle-worker, placed-idle\n"+

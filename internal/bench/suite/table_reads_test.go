@@ -2,9 +2,11 @@ package suite
 
 import (
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/bench/load"
 	"github.com/ledgerkv/ledgerkv/internal/bench/report"
 )
 
@@ -35,4 +37,11 @@ func TestTablesMeasureWhatTheTargetsOfReadsCompare(t *testing.T) {
 	for _, target := range readTargets() {
 		require.True(t, planned[target.Of] && planned[target.Against], target.Title)
 	}
+}
+
+func TestReadsAreNotChargedForTheCommitsBesideThem(t *testing.T) {
+	alone := load.Measure{Ended: 200, Usage: load.Usage{CPU: new(100 * time.Millisecond)}}
+	require.Equal(t, new(950*time.Millisecond), withoutWriter(new(time.Second), alone, 100))
+	require.Nil(t, withoutWriter(new(time.Millisecond), alone, 100))
+	require.Nil(t, withoutWriter(nil, alone, 100))
 }

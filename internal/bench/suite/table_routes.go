@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/internal/bench/load"
 	"github.com/ledgerkv/ledgerkv/internal/bench/report"
 	"github.com/ledgerkv/ledgerkv/internal/bench/workloads/indexed"
 )
@@ -27,7 +26,6 @@ var (
 
 func byHandle(step report.Point) routedStep { return routedStep{step, "handle"} }
 
-// routedSteps returns the steps in the order of their measurement. The one that changes the table is the last.
 func routedSteps() []routedStep {
 	var all []routedStep
 	for _, step := range readSteps {
@@ -36,35 +34,34 @@ func routedSteps() []routedStep {
 	return append(all, queryInTx, countInTx, countWithTTLs)
 }
 
-// measureRoutes measures routedSteps on the loaded table. count is the call of countStep.
-func (c *cell) measureRoutes(ctx context.Context, cluster load.Cluster, table indexed.Routed, count readCall) error {
+// addRoutes adds the calls of routedSteps to those of readSteps. It returns the steps that need no change of the
+// table.
+func (c *cell) addRoutes(
+	ctx context.Context, table indexed.Routed, reads map[report.Point]readCall,
+) (steps []report.Point, _ error) {
+	handle, err := table.Handle(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for step, read := range c.readerReads(handle) {
+		reads[byHandle(step).point()] = read
+	}
 	orgs := c.orgs()
-	reads := map[routedStep]readCall{
-		queryInTx: func(ctx context.Context) error {
-			found, err := table.QueryInTx(ctx, rand.Int64N(orgs))
-			return expect("a query result of", indexed.RowsPerOrg, int64(found), err)
-		},
-		countInTx: func(ctx context.Context) error {
-			found, err := table.CountInTx(ctx)
-			return expect("a count of", orgs*indexed.RowsPerOrg, int64(found), err)
-		},
-		countWithTTLs: count,
+	reads[queryInTx.point()] = func(ctx context.Context) error {
+		found, err := table.QueryInTx(ctx, rand.Int64N(orgs))
+		return expect("a query result of", indexed.RowsPerOrg, int64(found), err)
 	}
-	for step, read := range c.readerReads(table.Handle()) {
-		reads[byHandle(step)] = read
+	reads[countInTx.point()] = func(ctx context.Context) error {
+		found, err := table.CountInTx(ctx)
+		return expect("a count of", orgs*indexed.RowsPerOrg, int64(found), err)
 	}
+	reads[countWithTTLs.point()] = reads[countStep]
 	for _, r := range routedSteps() {
-		if r == countWithTTLs {
-			if err := c.addTTLs(ctx, table); err != nil {
-				return stepError{r.point(), err}
-			}
-			c.awaitRest(ctx, cluster)
-		}
-		if err := c.measureRead(ctx, r.point(), calls{indexed.Read, reads[r]}); err != nil {
-			return err
+		if r != countWithTTLs {
+			steps = append(steps, r.point())
 		}
 	}
-	return nil
+	return steps, nil
 }
 
 // addTTLs gives 1 row in 100 a TTL that outlasts the measurement.

@@ -54,6 +54,9 @@ func readTargets() (all []report.Target) {
 	onOneNode := func(system string, step report.Point) report.Subject {
 		return report.Subject{System: system, Workload: indexedReads, Point: step}
 	}
+	versioned := func(system string, step report.Point) report.Subject {
+		return report.Subject{System: system, Workload: versionedReads, Point: step}
+	}
 	cpu := func(what, other, name string, of, against report.Subject) {
 		all = append(all, report.Target{
 			Title: fmt.Sprintf("CPU of %s, %s against %s", what, other, name), Figure: report.CPUPerOp,
@@ -66,9 +69,22 @@ func readTargets() (all []report.Target) {
 				cpu(step.Label, other, e.name, onOneNode(other, step), onOneNode(e.system, step))
 			}
 		}
-		for _, r := range routedSteps() {
-			p := r.point()
-			cpu(p.Label, boltMsgpack, e.name, onOneNode(boltMsgpack, r.plain), onOneNode(e.system, p))
+		for _, other := range []string{bolt, boltMsgpack} {
+			for _, r := range routedSteps() {
+				p := r.point()
+				cpu(p.Label, other, e.name, onOneNode(other, r.plain), onOneNode(e.system, p))
+			}
+			for _, step := range rowSteps {
+				p := whileWritten(step)
+				cpu(p.Label, other, e.name, onOneNode(other, p), onOneNode(e.system, p))
+			}
+		}
+		for _, step := range rangeSteps {
+			p := withVersions(step)
+			cpu(step.Label+" on "+e.name, "30 old versions", "none", versioned(e.system, p), versioned(e.system, step))
+			for _, other := range []string{bolt, boltMsgpack} {
+				cpu(p.Label, other, e.name, versioned(other, p), versioned(e.system, p))
+			}
 		}
 		cpu("a query on "+e.name, "in kv.Read", "outside",
 			onOneNode(e.system, queryInTx.point()), onOneNode(e.system, queryStep))
@@ -83,13 +99,18 @@ func readTargets() (all []report.Target) {
 			}
 		}
 	}
+	uncached := func(step report.Point) report.Subject {
+		return report.Subject{System: onDisk, Workload: uncachedReads, Point: step}
+	}
 	for _, other := range []string{bolt, boltMsgpack} {
 		for _, step := range readSteps {
-			uncached := report.Subject{System: onDisk, Workload: uncachedReads, Point: step}
-			cpu(step.Label, other, "Pebble beyond its cache", onOneNode(other, step), uncached)
+			cpu(step.Label, other, "Pebble with small caches", onOneNode(other, step), uncached(step))
 		}
 	}
-	return all
+	return append(all, report.Target{
+		Title: "memory during lookups, bbolt against Pebble with small caches", Figure: report.Peak,
+		Of: onOneNode(bolt, lookupStep), Against: uncached(lookupStep),
+	})
 }
 
 // tableCells returns the cells of a run with -tables. The workloads that take minutes without a load run only on the

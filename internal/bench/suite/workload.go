@@ -43,7 +43,7 @@ type workload struct {
 	// measure, if set, replaces the standard way to measure a point.
 	measure func(ctx context.Context, c *cell, p report.Point) (load.Measure, error)
 	// steps, if set, measures and reports all points in order, on one cluster.
-	steps func(ctx context.Context, c *cell, cluster load.Cluster) error
+	steps measureSteps
 	// operable is true if the workload needs an Operator.
 	operable bool
 	// fresh is true if each point needs a new cluster.
@@ -53,6 +53,9 @@ type workload struct {
 	// allRounds is true if the first round measures for all, because the preparation takes long.
 	allRounds bool
 }
+
+// measureSteps is the type of workload.steps.
+type measureSteps = func(ctx context.Context, c *cell, cluster load.Cluster) error
 
 var (
 	embedded  = []load.Shape{load.ThreeNodes}

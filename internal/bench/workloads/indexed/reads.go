@@ -30,6 +30,9 @@ type Replica interface {
 type Readable interface {
 	// Reader returns the reads, which are valid until the Table's files are closed.
 	Reader() Reader
+	// ReplaceUsers overwrites rows in one durable transaction. Their indexed values must be unchanged. It may run
+	// concurrently with reads.
+	ReplaceUsers(ctx context.Context, users []User) error
 }
 
 // Reader has all kinds of reads.
@@ -49,8 +52,8 @@ type Reader interface {
 
 // Routed is a Readable with the ways to read that only LedgerKV has.
 type Routed interface {
-	// Handle returns the reads through Host.DB, on a node with a replica.
-	Handle() Reader
+	// Handle returns the reads through Host.DB, on a node with a replica. It prepares the table through that handle.
+	Handle(ctx context.Context) (Reader, error)
 	// QueryInTx and CountInTx are QueryUsers and CountUsers, each in a read-only transaction.
 	QueryInTx(ctx context.Context, org int64) (int, error)
 	CountInTx(ctx context.Context) (int, error)
