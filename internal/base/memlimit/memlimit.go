@@ -92,9 +92,9 @@ func DefaultCache(total int64) int64 {
 }
 
 // CacheGrowth returns how much the caches may grow beyond DefaultCache: to an eighth of total, or to a sixteenth of the
-// machine if total is 0, and to at most 560 MiB.
+// machine if total is 0.
 func CacheGrowth(total int64) int64 {
-	const largest = 560 << 20
+	const largest = math.MaxInt / 4 // A 32-bit process has little address space.
 	return max(min(cmp.Or(total, machine()/2)/8, largest)-DefaultCache(total), 0)
 }
 

@@ -1,6 +1,7 @@
 package memlimit
 
 import (
+	"math"
 	"runtime/debug"
 	"slices"
 	"testing"
@@ -73,4 +74,10 @@ func TestPebblesBlocksAndMemTablesAreOutsideTheHeapWithCgo(t *testing.T) {
 	}
 	require.Equal(t, claim, OfPebble(80, 8))
 	require.Equal(t, use, OfPebbleData(1))
+}
+
+func TestTheCachesGrowToAnEighthOfTheLimit(t *testing.T) {
+	for _, limit := range []int64{256 << 20, 2 << 30, 64 << 30} {
+		require.Equal(t, min(limit/8, math.MaxInt/4), DefaultCache(limit)+CacheGrowth(limit))
+	}
 }
