@@ -1,8 +1,6 @@
 package pebble
 
 import (
-	"cmp"
-
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 
@@ -23,14 +21,9 @@ func (b *batch) visit(left statemachine.RangeOptions, fn func(statemachine.Item)
 		if stopped { // only the end of the scan has failed
 			return nil
 		}
-		if (keyRange{left.From, left.To}).isName() && b.scope.lacks(left.From, b.next.revision) {
-			return nil
-		}
-		b.engine.store.blocks.noteRead(tableBlockBytes)
 		var seen []byte
-		scan := b.engine.scan(b.scope, left, b.next.revision)
-		item, ok, err := scan.next()
-		for ; ok; item, ok, err = scan.next() {
+		r := rangeRead{RangeOptions: left, engine: b.engine, scope: b.scope, rev: b.next.revision}
+		return r.run(func(item statemachine.Item) bool {
 			seen = append(append(seen[:0], item.Key...), 0)
 			if left.Reverse {
 				left.To = seen[:len(item.Key)]
@@ -38,11 +31,8 @@ func (b *batch) visit(left statemachine.RangeOptions, fn func(statemachine.Item)
 				left.From = seen
 			}
 			stopped = !fn(item)
-			if stopped {
-				break
-			}
-		}
-		return b.engine.store.health.check(cmp.Or(err, scan.close()))
+			return !stopped
+		})
 	})
 }
 

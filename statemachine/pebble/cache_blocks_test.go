@@ -49,7 +49,7 @@ func TestOnlyCallersReadsMakeTheBlockCacheGrow(t *testing.T) {
 
 			own, err := e.view(statemachine.Latest)
 			require.NoError(t, err)
-			scanAll(t, own)
+			require.NoError(t, own.visitNewest(nil, false, func(statemachine.Item) bool { return true }))
 			snapshot, err := e.Image()
 			for err == nil {
 				_, err = snapshot.Next()

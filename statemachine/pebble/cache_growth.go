@@ -12,7 +12,7 @@ import (
 
 // The cache grows for keys that are read from Pebble. Writes alone never make it grow, because they may not be read.
 // For the same reason, the load of a directory fills only the size that the cache starts with. Writes make the heads
-// grow instead, from the same budget.
+// grow instead, and ranges the leaves, from the same budget.
 
 const (
 	// warmAfter is the first number of cold gets at which a directory is loaded. Each doubling loads another.
@@ -20,7 +20,7 @@ const (
 	// warmStep is how many keys are loaded from one view.
 	warmStep = 4096
 	// maxShardWords bounds the pause for which a shard is copied when it grows.
-	maxShardWords = 32 << 20 / 8
+	maxShardWords = 128 << 20 / 8
 	// tableBlockBytes is the size of Pebble's blocks, and so the least that a search reads.
 	tableBlockBytes = 4 << 10
 )
@@ -108,6 +108,7 @@ func (s *cacheShard) grow(most int, budget *growthBudget) {
 		return
 	}
 	t := allocateTable(grown)
+	preferHugePages(t.memory.words)
 	for offset := 0; offset < len(old.ring); offset += int(old.at(offset).words) {
 		if r := old.at(offset); r.flags != 0 {
 			copy(t.ring[t.hand:], old.ring[offset:offset+int(r.words)])
@@ -162,6 +163,24 @@ func (p *pointReader) noteCold(k cacheKey, valueBytes int) {
 	if n >= warmAfter && n&(n-1) == 0 {
 		p.scope.coldDirectory.Store(new(bytes.Clone(k.key[:bytes.LastIndexByte(k.key, '/')+1])))
 		notify(store.search)
+	}
+}
+
+// cacheLoop loads keys into the cache, and evicts leaves. Any reader can keep it busy, so the sweeper must not wait for
+// it. Reads work without it, and a failure of the store is reported by every other call.
+func (s *Store) cacheLoop() {
+	for {
+		select {
+		case <-s.leaves.tight:
+			s.trimLeaves()
+		case <-s.search:
+			for _, e := range s.open() {
+				_ = e.preload()
+				_ = e.warm()
+			}
+		case <-s.health.closing:
+			return
+		}
 	}
 }
 

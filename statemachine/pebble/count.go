@@ -2,7 +2,6 @@ package pebble
 
 import (
 	"bytes"
-	"cmp"
 
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
@@ -55,7 +54,7 @@ func (c *counter) countPart(r keyRange) (count int, rest []byte, err error) {
 		for left := step.unread; ; left.from = rest {
 			var keys int
 			if keys, rest, err = c.read(left); err != nil {
-				return 0, nil, e.store.health.check(err)
+				return 0, nil, err
 			}
 			count += keys
 			e.store.noteSpans(e.counts.learn(keyRange{left.from, rest}, keys, c.rev))
@@ -76,20 +75,18 @@ func (c *counter) countPart(r keyRange) (count int, rest []byte, err error) {
 
 // read counts the first keys of a range. end is where they end, which is r.to if they are all.
 func (c *counter) read(r keyRange) (keys int, end []byte, err error) {
-	scan := c.engine.scan(c.scope, statemachine.RangeOptions{From: r.from, To: r.to}, c.rev)
-	scan.bare = true
 	c.reads++
-	before := c.bytes
-	defer func() { c.engine.store.blocks.noteRead(int64(c.bytes - before)) }()
-	for ; ; keys++ {
-		item, ok, err := scan.next()
-		if err != nil || !ok {
-			return keys, r.to, cmp.Or(err, scan.close())
-		}
+	end = r.to
+	read := rangeRead{RangeOptions: statemachine.RangeOptions{From: r.from, To: r.to},
+		engine: c.engine, scope: c.scope, rev: c.rev, bare: true, long: true}
+	err = read.run(func(item statemachine.Item) bool {
 		if keys == spanKeys || c.bytes >= countBytes {
 			end = bytes.Clone(item.Key)
-			return keys, end, scan.close()
+			return false
 		}
+		keys++
 		c.bytes += len(item.Key) + len(item.Value)
-	}
+		return true
+	})
+	return keys, end, err
 }

@@ -68,7 +68,7 @@ func (x *filterState) add(key []byte) {
 	x.writer.filter = nil
 }
 
-// filterLoop builds filters and loads heads. That can take seconds, for which searches for gaps must not wait. Reads
+// filterLoop builds filters and loads heads. That can take seconds, for which cacheLoop must not wait. Reads
 // and writes work without them, and a failure of the store is reported by every other call.
 func (s *Store) filterLoop() {
 	for {

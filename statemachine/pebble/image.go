@@ -225,8 +225,11 @@ func (e *Engine) Restore(chunks statemachine.ChunkSource) error {
 	}
 	e.held.begin(at)
 	e.counts.reset(at.revision)
+	e.scope.leaves.close()
+	scope := e.store.newScope()
+	scope.leaves.begin(at.revision)
 	e.mu.Lock()
-	e.state, e.swept, e.scope = at, sweepPoint{revision: at.compacted}, e.store.newScope()
+	e.state, e.swept, e.scope = at, sweepPoint{revision: at.compacted}, scope
 	e.mu.Unlock()
 	return e.Flush()
 }

@@ -17,12 +17,15 @@ type cacheScope struct {
 	tried  atomic.Bool
 	filter filterState
 	heads  headsState
+	leaves leafIndex
 	// coldGets counts the gets that have found their key only in Pebble. coldDirectory is what warm is to load, or nil.
 	coldGets      atomic.Uint64
 	coldDirectory atomic.Pointer[[]byte]
 }
 
-func (s *Store) newScope() *cacheScope { return &cacheScope{number: s.scopes.Add(1)} }
+func (s *Store) newScope() *cacheScope {
+	return &cacheScope{number: s.scopes.Add(1), leaves: leafIndex{memory: &s.leaves}}
+}
 
 // preloadAfter is the number of misses after which an engine's keys are loaded into the cache.
 const preloadAfter = 256
@@ -48,13 +51,14 @@ func (e *Engine) preload() error {
 	defer func() { _ = v.close() }() // It has no iterator of its own.
 	c, fits := e.store.cache, true
 	left := len(c.shards) * shardBytes // bounds the reading of values that are too large to be cached
-	err = v.Range(statemachine.RangeOptions{}, func(item statemachine.Item) bool {
+	err = v.visitNewest(nil, false, func(item statemachine.Item) bool {
 		left -= len(item.Key) + len(item.Value)
 		fits = left > 0 && c.fill(c.keyOf(v.scope, item.Key), &statemachine.Event{Item: item}, 0)
 		return fits
 	})
 	if err == nil && fits {
-		v.scope.loaded.Store(uint64(v.revision) + 1)
+		// The scan has left out the keys that were deleted while it ran, so it proves nothing about earlier revisions.
+		v.scope.loaded.Store(uint64(e.held.newestRevision()) + 1)
 	}
 	return err
 }

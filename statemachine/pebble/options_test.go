@@ -33,3 +33,10 @@ func TestOldVersionsDoNotGoIntoValueBlocks(t *testing.T) {
 		require.Zero(t, table.Properties.NumValueBlocks)
 	}
 }
+
+func TestIteratorsAreReusedUnlessMemoryIsScarce(t *testing.T) {
+	t.Parallel()
+	require.Equal(t, maxIdleIterators, Options{CacheBytes: 8 << 20}.idleIterators())
+	require.Equal(t, 2, Options{CacheBytes: 8 << 20, MergeBytes: 64 << 20}.idleIterators())
+	require.Zero(t, Options{MergeBytes: 8 << 20}.idleIterators())
+}

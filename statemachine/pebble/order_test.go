@@ -27,7 +27,7 @@ func TestEveryOrder(t *testing.T) {
 		interleave.Case{Name: "a key is read while a newer version passes through the cache", Switches: 1,
 			Try: o.missDuringEviction},
 		interleave.Case{Name: "a key is read while the cache is preloaded", Switches: 1, Try: o.missDuringPreload},
-		interleave.Case{Name: "a key is put into a range that is searched for gaps", Switches: 1, Try: putDuringSearch},
+		interleave.Case{Name: "a key is put into a range that is loaded", Switches: 1, Try: putDuringLoad},
 		interleave.Case{Name: "a key is put while the filter is built", Switches: 1, Try: putDuringFilterBuild},
 		interleave.Case{Name: "an engine is dropped during a sweep", Switches: 1, Try: dropDuringSweep},
 	)
@@ -151,13 +151,11 @@ func (o *orders) missDuringPreload(t *testing.T, together func(...func())) {
 	require.True(t, e.scope.covers(e.Revision()))
 }
 
-// putDuringSearch: the gap that the search finds does not hide the key.
+// putDuringLoad: the new leaf does not hide the key.
 // It has a store of its own, because a shared one would begin a new memtable within some order.
-func putDuringSearch(t *testing.T, together func(...func())) {
+func putDuringLoad(t *testing.T, together func(...func())) {
 	e := (&orders{store: openOrders(t)}).engine(t)
-	changeKeys(t, e, 0, largeDelete, true)
-	changeKeys(t, e, 0, largeDelete, false)
-	together(func() { searchAll(t, e) }, func() { changeKeys(t, e, 7, 8, true) })
+	together(func() { firstKey(t, e, false) }, func() { changeKeys(t, e, 7, 8, true) })
 	key, _ := firstKey(t, e, false)
 	require.EqualValues(t, numberedKey(7), key)
 }

@@ -59,12 +59,14 @@ func (r *reader) enter() error {
 	return nil
 }
 
-// usable returns an error if a call must not proceed.
-func (r *reader) usable() error {
-	if r.engine.store.health.isClosing() {
+func (r *reader) usable() error { return r.engine.store.health.usable() }
+
+// usable returns an error if a read must not proceed.
+func (h *health) usable() error {
+	if h.isClosing() {
 		return statemachine.ErrClosed
 	}
-	return r.engine.store.health.err()
+	return h.err()
 }
 
 func (r *reader) leave() { r.users.Done() }

@@ -25,8 +25,8 @@ func versionAt(iter *pebble.Iterator, key []byte) (statemachine.Event, error) {
 	return ev, err
 }
 
-// scan walks the live items of a range of keys at a revision. This file reads Pebble, and scan_merge.go adds the held
-// keys.
+// scan walks the latest version of each key in a range, including deletes and the writes of the open batch. This file
+// reads Pebble, and scan_merge.go adds the held keys.
 type scan struct {
 	scanMerge
 	engine *Engine
@@ -35,24 +35,11 @@ type scan struct {
 	use    iteratorUse
 	// earlierSteps is how many records the iterator has passed for other scans.
 	earlierSteps int
-	// parts are the parts of the range between its gaps that remain after the current one, in ascending order.
-	parts    []keyRange
-	onePart  [1]keyRange
-	rev      statemachine.Revision
-	reverse  bool
-	keysOnly bool
-	// whole is the range, in the caller's memory. returned counts the items.
-	whole    keyRange
-	returned int
-	// lastDelete is the highest revision of the deletes that were passed.
-	lastDelete statemachine.Revision
-	// passed is the result of steps after the last move in reverse.
-	passed int
+	// rest is what remains of the range after the current part.
+	rest    keyRange
+	reverse bool
 
-	// backwards is the direction in the current part. A crowded key is a part that is read forwards.
-	backwards bool
-	started   bool
-	ended     bool
+	started bool
 	// ready: in reverse, the iterator is already at the next key to look at.
 	ready bool
 	// manyVersions: in reverse, the last key was worth a jump, so the next one probably is.
@@ -62,23 +49,17 @@ type scan struct {
 	prefix, value, seek []byte
 }
 
-// scan starts a scan. The caller must be between enter and leave, and must close the scan.
-func (e *Engine) scan(scope *cacheScope, opts statemachine.RangeOptions, rev statemachine.Revision) *scan {
-	s := &scan{engine: e, scope: scope, rev: rev, reverse: opts.Reverse, keysOnly: opts.KeysOnly,
-		whole: keyRange{opts.From, opts.To}}
+// scan starts a scan of a range whose from is not nil. The caller must be between enter and leave, and must close it.
+func (e *Engine) scan(scope *cacheScope, r keyRange, reverse bool) *scan {
+	s := &scan{engine: e, scope: scope, rest: r, reverse: reverse}
 	s.points.engine, s.points.scope = e, scope
-	s.parts = e.gaps.around(s.onePart[:0], s.whole, rev)
 	s.ahead = true // It is at the end of an empty part.
 	return s
 }
 
 // beginPart begins the next part.
 func (s *scan) beginPart() error {
-	part := s.parts[0]
-	if s.reverse {
-		part = s.takeLastPart()
-	}
-	part = s.takeHeld(part)
+	part := s.takeHeld()
 	s.started = false
 	e := s.engine
 	s.seek = slices.Grow(s.seek[:0], 2*(len(e.ns)+2)+len(part.from)+len(part.to))
@@ -89,7 +70,6 @@ func (s *scan) beginPart() error {
 	// The iterator must have every fold that has removed keys before takeHeld.
 	if s.iter != nil && s.use.generation == e.store.generation.Load() {
 		s.iter.SetBounds(lower, upper)
-		s.passed = s.steps()
 		return nil
 	}
 	s.heldSteps = s.steps()
@@ -103,29 +83,11 @@ func (s *scan) beginPart() error {
 	}
 	s.iter, s.use = iter.Iterator, iter.iteratorUse
 	s.earlierSteps = iteratorSteps(s.iter)
-	s.passed = s.steps()
 	return nil
 }
 
-// takeLastPart removes and returns the end of the last part: a crowded key, or the keys after the last one.
-func (s *scan) takeLastPart() keyRange {
-	last := &s.parts[len(s.parts)-1]
-	part := *last
-	s.backwards = true
-	if key, found := s.engine.gaps.lastCrowded(part); found {
-		part.from = key.to
-		if part.empty() {
-			part = key
-			s.backwards = false
-		}
-	}
-	if bytes.Equal(part.from, last.from) {
-		s.parts = s.parts[:len(s.parts)-1]
-	} else {
-		last.to = part.from
-	}
-	return part
-}
+// seekSteps is how many steps a seek counts as.
+const seekSteps = 8
 
 // iteratorSteps returns about how many records an iterator has passed, including those that Pebble has hidden.
 func iteratorSteps(iter *pebble.Iterator) int {
@@ -143,35 +105,7 @@ func (s *scan) steps() int {
 	return s.heldSteps + iteratorSteps(s.iter) - s.earlierSteps
 }
 
-// close ends the scan. If it was slow, it queues the range that it covered for a search for gaps.
-func (s *scan) close() error {
-	if s.iter == nil {
-		return s.points.close()
-	}
-	if s.ended && s.returned == 0 && s.whole.isName() {
-		s.engine.searchedInVain(s.scope)
-	}
-	steps := s.steps()
-	if steps >= slowScanSteps && steps >= minGapSteps*s.returned {
-		covered := s.whole
-		if s.iter.Valid() {
-			prefix, _ := splitVersionKey(s.iter.Key())
-			if s.reverse {
-				covered.from = s.engine.ns.userKey(prefix)
-			} else {
-				covered.to = s.engine.ns.userKey(prefix)
-			}
-		} else if s.reverse && len(s.parts) > 0 {
-			// It has stopped at the start of a part. The parts before that could use up the search's live keys.
-			covered.from = s.parts[len(s.parts)-1].to
-		} else if len(s.parts) > 0 {
-			covered.to = s.parts[0].from
-		}
-		own := keyRange{append([]byte{}, covered.from...), bytes.Clone(covered.to)}
-		s.engine.queueGapSearch(suspect{own, s.returned + maxSearchKeys})
-	}
-	return cmp.Or(s.closeIterator(), s.points.close())
-}
+func (s *scan) close() error { return cmp.Or(s.closeIterator(), s.points.close()) }
 
 func (s *scan) closeIterator() error {
 	if s.iter == nil {
@@ -185,7 +119,7 @@ func (s *scan) closeIterator() error {
 	return s.engine.store.idle.release(iter)
 }
 
-// forward returns the visible version of Pebble's next key in the part, which may be a delete.
+// forward returns the latest version of Pebble's next key in the part, which may be a delete.
 func (s *scan) forward() (ev statemachine.Event, ok bool, err error) {
 	if s.started {
 		ok = s.iter.NextPrefix()
@@ -193,63 +127,38 @@ func (s *scan) forward() (ev statemachine.Event, ok bool, err error) {
 		s.started = true
 		ok = s.iter.First()
 	}
-	for ok {
-		prefix, mod := splitVersionKey(s.iter.Key())
-		if mod > s.rev {
-			// The newest version is too new. The one to read, if it exists, comes later in the table.
-			s.seek = appendSuffix(append(s.seek[:0], prefix...), s.rev)
-			ok = s.iter.SeekGE(s.seek)
-			continue
-		}
-		ev, err = versionAt(s.iter, s.engine.ns.userKey(prefix))
-		return ev, err == nil, err
+	if !ok {
+		return ev, false, s.iter.Error()
 	}
-	return ev, false, s.iter.Error()
+	prefix, _ := splitVersionKey(s.iter.Key())
+	ev, err = versionAt(s.iter, s.engine.ns.userKey(prefix))
+	return ev, err == nil, err
 }
 
-// backward iterates from the last key down. In that direction, a key's oldest version comes first.
-// Most keys have few, so each is kept until the next step shows whether there are more.
+// backward is forward from the last key down.
 func (s *scan) backward() (ev statemachine.Event, ok bool, err error) {
-	if !s.started {
+	switch {
+	case !s.started:
 		s.started = true
-		ok = s.movedBack(s.iter.Last())
-	} else if s.ready {
+		ok = s.iter.Last()
+	case s.ready:
 		ok = s.iter.Valid()
-	} else {
-		ok = s.movedBack(s.iter.SeekLT(s.prefix))
+	default:
+		ok = s.iter.SeekLT(s.prefix)
 	}
-	for ok {
-		ev, found, err := s.newestBackward()
-		if found || err != nil {
-			return ev, found, err
-		}
-		if s.ready {
-			ok = s.iter.Valid()
-		} else {
-			ok = s.movedBack(s.iter.SeekLT(s.prefix))
-		}
+	if !ok {
+		return ev, false, s.iter.Error()
 	}
-	return ev, false, s.iter.Error()
-}
-
-// movedBack takes and returns the result of a move in reverse. If the move was long, the key that it
-// has reached is probably crowded.
-func (s *scan) movedBack(valid bool) bool {
-	before := s.passed
-	s.passed = s.steps()
-	if valid && s.passed-before >= minGapSteps {
-		prefix, _ := splitVersionKey(s.iter.Key())
-		s.engine.gaps.addCrowded(s.engine.ns.userKey(prefix))
-	}
-	return valid
+	ev, err = s.newestBackward()
+	return ev, err == nil, err
 }
 
 // fewVersions is how many versions of a key a reverse scan steps over. A jump takes two seeks in every level.
 const fewVersions = 16
 
-// newestBackward reads the visible version of a key. The iterator must be at its oldest version. It
-// also moves to the previous key if that is cheap; see ready.
-func (s *scan) newestBackward() (ev statemachine.Event, found bool, err error) {
+// newestBackward reads the latest version of a key. The iterator must be at its oldest version. Most keys have few,
+// so each is kept until the next step shows whether there are more; see ready.
+func (s *scan) newestBackward() (ev statemachine.Event, err error) {
 	prefix, mod := splitVersionKey(s.iter.Key())
 	s.prefix = append(s.prefix[:0], prefix...)
 	s.ready = false
@@ -258,41 +167,35 @@ func (s *scan) newestBackward() (ev statemachine.Event, found bool, err error) {
 	if s.manyVersions {
 		steps = 1
 	}
-	var visible statemachine.Revision // of the record in s.value, or 0
+	var kept statemachine.Revision // of the record in s.value
 	for i := uint64(0); i < steps && !s.ready; i++ {
-		if mod <= s.rev {
-			record, err := s.iter.ValueAndErr()
-			if err != nil {
-				return ev, false, err
-			}
-			s.value = append(s.value[:0], record...)
-			visible = mod
+		record, err := s.iter.ValueAndErr()
+		if err != nil {
+			return ev, err
 		}
+		s.value = append(s.value[:0], record...)
+		kept = mod
 		valid := s.iter.Prev()
 		if valid {
 			prefix, mod = splitVersionKey(s.iter.Key())
 		} else if err := s.iter.Error(); err != nil {
-			return ev, false, err
+			return ev, err
 		}
 		s.ready = !valid || !bytes.Equal(prefix, s.prefix)
 	}
-	s.movedBack(s.iter.Valid())
 	s.manyVersions = false
-	if visible == 0 {
-		return ev, false, nil
+	if ev, err = decodeVersion(key, kept, s.value); err != nil {
+		return ev, fmt.Errorf("key %s: %w", formattedKey(appendSuffix(s.prefix, kept)), err)
 	}
-	if ev, err = decodeVersion(key, visible, s.value); err != nil {
-		return ev, false, fmt.Errorf("key %s: %w", formattedKey(appendSuffix(s.prefix, visible)), err)
-	}
-	if s.ready || mod > s.rev { // Any versions that remain are too new.
-		return ev, true, nil
+	if s.ready {
+		return ev, nil
 	}
 	passed := ev.Item.Version
-	s.seek = appendSuffix(append(s.seek[:0], s.prefix...), s.rev)
+	s.seek = appendSuffix(append(s.seek[:0], s.prefix...), newest)
 	if !s.iter.SeekGE(s.seek) {
-		return ev, false, s.iter.Error()
+		return ev, cmp.Or(s.iter.Error(), errRecord)
 	}
 	ev, err = versionAt(s.iter, key)
 	s.manyVersions = steps+ev.Item.Version > passed+fewVersions
-	return ev, err == nil, err
+	return ev, err
 }

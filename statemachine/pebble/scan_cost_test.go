@@ -2,7 +2,7 @@ package pebble
 
 import (
 	"fmt"
-	"math/rand/v2"
+	"slices"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -71,28 +71,21 @@ func (c *churn) change(puts, deletes []string) {
 	}
 }
 
-// read reads up to limit keys, some revisions behind, and then runs the searches that this has caused.
+// read reads up to limit keys, some revisions behind.
 func (c *churn) read(opts statemachine.RangeOptions, limit int, behind statemachine.Revision) {
 	if c.stored {
 		c.store()
 	}
 	rev := c.e.Revision() - min(behind, c.e.Revision()-1)
-	s := c.e.scan(c.e.scope, opts, rev)
 	var got, want []string
-	for len(got) < limit {
-		item, ok, err := s.next()
-		require.NoError(c.t, err)
-		if !ok {
-			break
-		}
+	r := rangeRead{RangeOptions: opts, engine: c.e, scope: c.e.scope, rev: rev}
+	require.NoError(c.t, r.run(func(item statemachine.Item) bool {
 		got = append(got, fmt.Sprint(string(item.Key), "@", item.Mod))
-	}
+		return len(got) < limit
+	}))
 	c.scans++
-	if s.iter != nil {
-		c.steps += s.steps()
-	}
-	require.NoError(c.t, s.close())
-	searchAll(c.t, c.e)
+	c.steps += r.steps
+	c.e.store.trimLeaves()
 
 	v := mustView(c.t, c.model, rev)
 	require.NoError(c.t, v.Range(opts, func(item statemachine.Item) bool {
@@ -129,19 +122,19 @@ func TestAScanCostsWhatItReturns(t *testing.T) {
 		reverse, sweep     bool
 		behind             statemachine.Revision
 	}{
-		"the head":                      {key: ascending, burst: 5, live: 10, limit: 1},
-		"the tail in reverse":           {key: descending, burst: 5, live: 10, limit: 1, reverse: true},
-		"a count":                       {key: ascending, burst: 5, live: 10, limit: 100},
-		"a count in reverse":            {key: ascending, burst: 5, live: 10, limit: 100, reverse: true},
-		"a queue that runs empty":       {key: ascending, burst: 5, limit: 1},
-		"a stack":                       {key: ascending, burst: 5, limit: 1, reverse: true},
-		"random keys":                   {key: random, burst: 5, live: 10, limit: 100},
-		"priorities":                    {key: priorities, burst: 30, limit: 1},
-		"swept history":                 {key: ascending, burst: 20, live: 10, limit: 100, sweep: true},
-		"swept history in reverse":      {key: ascending, burst: 20, live: 10, limit: 100, sweep: true, reverse: true},
-		"a reader just behind":          {key: ascending, burst: 5, live: 10, limit: 1, behind: 4},
-		"a reader behind, random keys":  {key: random, burst: 5, live: 10, limit: 100, behind: 4},
-		"a reader many searches behind": {key: ascending, burst: 5, live: 10, limit: 1, behind: 80},
+		"the head":                     {key: ascending, burst: 5, live: 10, limit: 1},
+		"the tail in reverse":          {key: descending, burst: 5, live: 10, limit: 1, reverse: true},
+		"a count":                      {key: ascending, burst: 5, live: 10, limit: 100},
+		"a count in reverse":           {key: ascending, burst: 5, live: 10, limit: 100, reverse: true},
+		"a queue that runs empty":      {key: ascending, burst: 5, limit: 1},
+		"a stack":                      {key: ascending, burst: 5, limit: 1, reverse: true},
+		"random keys":                  {key: random, burst: 5, live: 10, limit: 100},
+		"priorities":                   {key: priorities, burst: 30, limit: 1},
+		"swept history":                {key: ascending, burst: 20, live: 10, limit: 100, sweep: true},
+		"swept history in reverse":     {key: ascending, burst: 20, live: 10, limit: 100, sweep: true, reverse: true},
+		"a reader just behind":         {key: ascending, burst: 5, live: 10, limit: 1, behind: 4},
+		"a reader behind, random keys": {key: random, burst: 5, live: 10, limit: 100, behind: 4},
+		"a reader far behind":          {key: ascending, burst: 5, live: 10, limit: 1, behind: 80},
 	} {
 		t.Run(name, func(t *testing.T) {
 			whileHeldAndStored(t, func(t *testing.T, c *churn) {
@@ -168,7 +161,10 @@ func TestAScanCostsWhatItReturns(t *testing.T) {
 				}
 				mean := c.meanSteps()
 				t.Log(mean)
-				require.Less(t, mean, 700) // Passing the deleted keys takes at least 4,500.
+				require.Less(t, mean, 100) // Passing the deleted keys takes at least 4,500.
+				leaves, records := countLeaves(c.e)
+				require.Less(t, leaves, 64)
+				require.LessOrEqual(t, records, 2*recentDeletes+maxLeafKeys)
 			})
 		})
 	}
@@ -207,7 +203,7 @@ func TestAHotKeyDoesNotSlowAScan(t *testing.T) {
 				c.read(opts, 10, behind)
 				c.meanSteps()
 				c.read(opts, 10, behind)
-				require.Less(t, c.meanSteps(), slowScanSteps)
+				require.Less(t, c.meanSteps(), 2*seekSteps)
 			}
 			if behind == 0 {
 				c.sweep()
@@ -216,7 +212,7 @@ func TestAHotKeyDoesNotSlowAScan(t *testing.T) {
 	})
 }
 
-// TestAnOldReaderSkipsOlderDeletes: the gap is found after its revision, as after a restart.
+// TestAnOldReaderSkipsOlderDeletes: the leaf is loaded after its revision, as after a restart.
 func TestAnOldReaderSkipsOlderDeletes(t *testing.T) {
 	whileHeldAndStored(t, func(t *testing.T, c *churn) {
 		for n := range 1000 {
@@ -230,94 +226,43 @@ func TestAnOldReaderSkipsOlderDeletes(t *testing.T) {
 		c.read(statemachine.RangeOptions{}, 1, 5)
 		require.Greater(t, c.meanSteps(), 900)
 		c.read(statemachine.RangeOptions{}, 1, 5)
-		require.Less(t, c.meanSteps(), minGapSteps)
+		require.Less(t, c.meanSteps(), 2*seekSteps)
 	})
 }
 
-// TestGapsStayWithinTheirMemory while a deleted range is filled again.
-func TestGapsStayWithinTheirMemory(t *testing.T) {
-	t.Parallel()
-	r := rand.New(rand.NewPCG(7, 8))
-	var g gaps
-	g.push(gap{keyRange: keyRange{from: []byte{}}, steps: 1 << 20})
-	var keys [][]byte
-	for range 20_000 {
-		keys = append(keys, fmt.Appendf(nil, "%016x", r.Uint64()))
-		g.cut(only(keys[len(keys)-1]))
-	}
-	size := 0
-	for _, x := range g.sorted {
-		size += x.size()
-	}
-	require.Equal(t, size, g.size)
-	require.LessOrEqual(t, size, maxGapBytes)
-	require.Greater(t, size, maxGapBytes/2)
-	for _, key := range keys {
-		require.False(t, g.has(key))
-	}
-}
-
-// TestASearchSurvivesManyPuts: they only cost it the range between the first and the last.
-func TestASearchSurvivesManyPuts(t *testing.T) {
-	t.Parallel()
-	s := gapSearch{keyRange: keyRange{from: []byte{}}}
-	var found gaps
-	found.push(gap{keyRange: s.keyRange})
-	order := rand.New(rand.NewPCG(9, 10)).Perm(2 * maxSearchPuts)
-	for _, n := range order {
-		s.notePut(numberedKey(100 + n))
-	}
-	require.Len(t, s.puts, maxSearchPuts)
-	for _, put := range s.puts {
-		found.cut(put)
-	}
-	for _, n := range order {
-		require.False(t, found.has(numberedKey(100+n)))
-	}
-	require.True(t, found.has(numberedKey(99)))
-}
-
-// TestASearchCostsWhatWasDeleted: a commit deletes keys on both sides of many others, which have gaps between them.
-func TestASearchCostsWhatWasDeleted(t *testing.T) {
+// TestAReaderBehindLargeDeletesPassesOnlyRecentOnes: each delete is larger than what the leaves keep.
+func TestAReaderBehindLargeDeletesPassesOnlyRecentOnes(t *testing.T) {
 	t.Parallel()
 	c := newChurn(t)
-	const runs, length = 20, largeDelete / 2
-	for n := range runs {
-		from := n * (length + largeDelete)
-		changeKeys(t, c.e, from, from+length+largeDelete, true)
-		changeKeys(t, c.e, from+length, from+length+largeDelete, false)
-		searchAll(t, c.e)
+	const rounds, size = 40, 2 * recentDeletes
+	for round := range rounds {
+		for _, put := range []bool{true, false} {
+			changeKeys(t, c.e, round*size, (round+1)*size, put)
+			changeKeys(t, c.model, round*size, (round+1)*size, put)
+			c.read(statemachine.RangeOptions{}, 1, 0)
+			c.read(statemachine.RangeOptions{}, 1, 0)
+		}
+		c.read(statemachine.RangeOptions{}, 1, 1)
 	}
-	require.Len(t, c.e.gaps.layers[0].sorted, runs)
-	var ends []string
-	for n := range largeDelete / 2 {
-		ends = append(ends, fmt.Sprint("!", n), fmt.Sprint("~", n))
-	}
-	c.change(ends, nil)
-	c.change(nil, ends)
-
-	searches := &c.e.store.health.searches
-	before := searches.Load()
-	searchAll(t, c.e)
-	require.EqualValues(t, largeDelete/length, searches.Load()-before, "runs of live keys that were read")
+	require.Less(t, c.steps/rounds, 12*size) // Passing all takes 40 times size.
 }
 
-// TestASlowReverseScanIsSearchedWhereItWas: it ends just after a gap, and more keys than a search passes precede that.
-func TestASlowReverseScanIsSearchedWhereItWas(t *testing.T) {
-	t.Parallel()
-	e := newChurn(t).e
-	const live = 2 * maxSearchKeys
-	const last = live + largeDelete
-	changeKeys(t, e, 0, last+1000, true)
-	changeKeys(t, e, live, last, false)
-	changeKeys(t, e, last+1, last+1000, false)
-	_, err := e.searchGaps()
-	require.NoError(t, err)
-	<-e.gaps.suspects // The second delete stays unknown.
-	firstKey(t, e, true)
-	searchAll(t, e)
-	require.True(t, e.gaps.layers[0].has(numberedKey(last+500)))
-	key, steps := firstKey(t, e, true)
-	require.EqualValues(t, numberedKey(last), key)
-	require.Less(t, steps, minGapSteps)
+// TestOldVersionsCostARangeNothing, also while the keys are being written.
+func TestOldVersionsCostARangeNothing(t *testing.T) {
+	whileHeldAndStored(t, func(t *testing.T, c *churn) {
+		var keys []string
+		for n := range 100 {
+			keys = append(keys, string(numberedKey(n)))
+		}
+		for round := range 30 {
+			for part := range slices.Chunk(keys, 20) {
+				c.change(part, nil)
+				c.read(statemachine.RangeOptions{Reverse: round%2 == 0}, 200, 0)
+			}
+			if round == 0 {
+				c.meanSteps()
+			}
+		}
+		require.Zero(t, c.steps)
+	})
 }

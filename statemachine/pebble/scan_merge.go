@@ -19,31 +19,26 @@ type scanMerge struct {
 	hasStored, ahead bool
 	// bare is set if the caller needs only the keys, which saves reading the held records.
 	bare bool
-	// lastMove counts the steps that have led to stored, if measured is set.
-	lastMove int
-	measured bool
 	// points reads the held records.
 	points pointReader
 }
 
-// takeHeld collects the held keys of a part. If they are many, it returns a shorter part, and puts the rest back.
-// Pebble's iterator then stays near them, however many deleted records lie beyond.
-func (s *scan) takeHeld(part keyRange) keyRange {
+// takeHeld collects the next held keys, and returns the part of the range that has them. Pebble's iterator then stays
+// near them, however many deleted records lie beyond.
+func (s *scan) takeHeld() keyRange {
 	s.most = min(max(2*s.most, firstHeldKeys), maxHeldKeys)
-	held, next := s.engine.held.collect(s.heldBuffer[:0], heldVersions, part, s.reverse, atRevision(s.rev), s.most)
+	part := s.rest
+	held, next := s.engine.held.collect(s.heldBuffer[:0], heldVersions, part, s.reverse, atRevision(newest), s.most)
 	s.held, s.heldBuffer, s.ahead = held, held, false
 	s.prefetch()
 	switch {
-	case next == nil && !s.reverse:
-		s.parts = s.parts[1:]
 	case next == nil:
 	case s.reverse:
-		s.parts = append(s.parts, keyRange{part.from, successor(next)})
-		part.from = s.parts[len(s.parts)-1].to
+		part.from = successor(next)
 	default:
-		s.parts[0].from = next
 		part.to = next
 	}
+	s.rest = s.rest.after(part, s.reverse)
 	return part
 }
 
@@ -60,39 +55,22 @@ func (s *scan) prefetch() {
 	s.engine.store.cache.prefetch(s.scope, keys[:n], nil)
 }
 
-// next returns the next item, which is valid until the following call. ok is false after the last.
-func (s *scan) next() (item statemachine.Item, ok bool, err error) {
-	for !s.ended {
-		ev, ok, err := s.nextVersion()
-		switch {
-		case err != nil:
-			return item, false, err
-		case !ok && len(s.parts) == 0:
-			s.ended = true
-		case !ok:
-			if err := s.beginPart(); err != nil {
-				return item, false, err
-			}
-		case ev.Deleted:
-			s.lastDelete = max(s.lastDelete, ev.Item.Mod)
-		default:
-			s.returned++
-			if s.keysOnly {
-				ev.Item.Value = nil
-			}
-			return ev.Item, true, nil
+// next returns the next version, which is valid until the following call. ok is false after the last.
+func (s *scan) next() (ev statemachine.Event, ok bool, err error) {
+	for {
+		ev, ok, err = s.nextVersion()
+		if ok || err != nil || s.rest.empty() {
+			return ev, ok, err
+		}
+		if err := s.beginPart(); err != nil {
+			return ev, false, err
 		}
 	}
-	return item, false, nil
 }
 
 // lookAhead reads Pebble's next key.
 func (s *scan) lookAhead() (err error) {
-	if s.measured {
-		before := s.steps()
-		defer func() { s.lastMove = s.steps() - before }()
-	}
-	if s.backwards {
+	if s.reverse {
 		s.stored, s.hasStored, err = s.backward()
 	} else {
 		s.stored, s.hasStored, err = s.forward()
@@ -100,7 +78,7 @@ func (s *scan) lookAhead() (err error) {
 	return err
 }
 
-// nextVersion returns the visible version of the part's next key, which may be a delete. A held version is newer than
+// nextVersion returns the latest version of the part's next key, which may be a delete. A held version is newer than
 // any that Pebble has.
 func (s *scan) nextVersion() (ev statemachine.Event, ok bool, err error) {
 	if !s.ahead {

@@ -1,0 +1,5 @@
+//go:build !linux
+
+package pebble
+
+func preferHugePages([]uint64) {}
