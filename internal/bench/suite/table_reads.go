@@ -173,7 +173,22 @@ func (c *cell) readableTable(ctx context.Context, cluster load.Cluster) (indexed
 	if err := c.fillTable(ctx, cluster); err != nil {
 		return nil, err
 	}
-	return table, c.warmTable(ctx, cluster, table.Reader())
+	return table, c.reopenAndWarm(ctx, cluster, table)
+}
+
+// reopenAndWarm reopens a table after its writes, and warms it. LedgerKV holds recent commits above Pebble. Otherwise
+// the steps would read those instead of the files, until one of them paid for the move.
+func (c *cell) reopenAndWarm(ctx context.Context, cluster load.Cluster, table indexed.Readable) error {
+	if err := table.CloseFiles(ctx); err != nil {
+		return err
+	}
+	if err := table.OpenFiles(ctx); err != nil {
+		return err
+	}
+	if err := table.PrepareUsers(ctx); err != nil {
+		return err
+	}
+	return c.warmTable(ctx, cluster, table.Reader())
 }
 
 // inRounds calls measure for each round of the run.

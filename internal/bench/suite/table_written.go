@@ -112,9 +112,10 @@ func measureVersionedReads(ctx context.Context, c *cell, cluster load.Cluster) e
 	if err := c.addVersions(ctx, table); err != nil {
 		return stepError{withVersions(pageStep), err}
 	}
-	if err := c.warmTable(ctx, cluster, table.Reader()); err != nil {
+	if err := c.reopenAndWarm(ctx, cluster, table); err != nil {
 		return stepError{withVersions(pageStep), err}
 	}
+	reads = c.readerReads(table.Reader())
 	var steps []report.Point
 	for _, step := range rangeSteps {
 		steps = append(steps, withVersions(step))
@@ -123,7 +124,7 @@ func measureVersionedReads(ctx context.Context, c *cell, cluster load.Cluster) e
 	return c.measureRounds(ctx, steps, reads)
 }
 
-// addVersions overwrites every row oldVersions times.
+// addVersions overwrites every row oldVersions times. The order is random, so that all files have all key ranges.
 func (c *cell) addVersions(ctx context.Context, table indexed.Readable) error {
 	orgs := c.orgs()
 	users := make([]indexed.User, orgs*indexed.RowsPerOrg)
@@ -131,9 +132,10 @@ func (c *cell) addVersions(ctx context.Context, table indexed.Readable) error {
 		users[id] = indexed.NewUser(int64(id), orgs)
 	}
 	for range oldVersions {
-		for id := range users {
-			users[id].Created++
+		for i := range users {
+			users[i].Created++
 		}
+		rand.Shuffle(len(users), func(i, j int) { users[i], users[j] = users[j], users[i] })
 		for batch := range slices.Chunk(users, rowsPerLoad) {
 			if err := table.ReplaceUsers(ctx, batch); err != nil {
 				return err

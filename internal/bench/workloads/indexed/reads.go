@@ -28,6 +28,7 @@ type Replica interface {
 
 // Readable is a Table with all kinds of reads.
 type Readable interface {
+	Table
 	// Reader returns the reads, which are valid until the Table's files are closed.
 	Reader() Reader
 	// ReplaceUsers overwrites rows in one durable transaction. Their indexed values must be unchanged. It may run
