@@ -234,7 +234,9 @@ func TestFlatDecoderAgreesWithTheGeneralOne(t *testing.T) {
 		p := planFor(reflect.StructOf([]reflect.StructField{{Name: "A", Type: reflect.TypeOf(value)}}), msgpackFormat)
 		require.True(t, p.flat)
 		for range 500 {
-			requireDecodersAgree(t, r, p, append([]byte("\x81\xa1A"), strangeValue(t, r)...))
+			data := append([]byte("\x81\xa1A"), strangeValue(t, r)...)
+			requireDecodersAgree(t, r, p, data)
+			requireDecodersAgree(t, r, p, data[:len(data)-1])
 		}
 	}
 	const rowsPerType = 30
@@ -291,5 +293,41 @@ func TestTheShortStringsOfARowTakeOneAllocation(t *testing.T) {
 		require.Equal(t, allocations, testing.AllocsPerRun(100, func() { _, err = codec.Unmarshal(data, got) }))
 		require.NoError(t, err)
 		require.Equal(t, want, *got)
+	}
+}
+
+func BenchmarkDecodeFlat(b *testing.B) {
+	type user struct {
+		ID, Org, Created  int64
+		Email, Name, Note string
+	}
+	type order struct {
+		OrderNumber      uint64
+		CustomerID       string
+		Quantity         int32
+		BalanceCents     int
+		UnitPrice        float64
+		Paid, Shipped    bool
+		PlacedAt         time.Time
+		Currency, Status string
+	}
+	for _, row := range []any{
+		&user{
+			123_456, 3456, 1_700_123_456, "2kq9x0v7m1c4z@example.com", "User 123456",
+			"invited by 9e3779b97f4a7c15 with the single-use code 61c8864680b583eb",
+		},
+		&order{1 << 40, "c-20931", 3, -12_950, 19.99, true, false, time.Unix(1_700_000_000, 5), "EUR", "packed"},
+	} {
+		typ := reflect.TypeOf(row).Elem()
+		b.Run(typ.Name(), func(b *testing.B) {
+			codec := Msgpack(typ)
+			data, err := codec.Marshal(row)
+			require.NoError(b, err)
+			b.ReportAllocs()
+			for b.Loop() {
+				_, err = codec.Unmarshal(data, row)
+			}
+			require.NoError(b, err)
+		})
 	}
 }
