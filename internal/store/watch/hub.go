@@ -22,6 +22,10 @@ type History interface {
 	// not be above the state machine's latest revision. Since returns a *model.RevisionError if that
 	// revision has been compacted.
 	Since(since model.Revision, wanted func(key []byte) bool) (model.WatchBatch, error)
+	// Skip returns a revision, from since on, below which the keys in [from, to) have no changes from since on. It
+	// is at most 1 above the latest revision. If ok is false, asking again for these keys is not worth its cost.
+	// Skip returns the same errors as Since.
+	Skip(since model.Revision, from, to []byte) (next model.Revision, ok bool, err error)
 	// Previous sets the Previous field of each event whose key existed before the change. It returns
 	// the same errors as Since.
 	Previous(events []model.Event) error

@@ -29,6 +29,10 @@ func (p *past) Revision() model.Revision     { return p.revision }
 func (p *past) Oldest() model.Revision       { return p.oldest }
 func (p *past) Previous([]model.Event) error { return nil }
 
+func (p *past) Skip(since model.Revision, _, _ []byte) (model.Revision, bool, error) {
+	return since, false, nil
+}
+
 func (p *past) Since(since model.Revision, wanted func([]byte) bool) (model.WatchBatch, error) {
 	p.reads++
 	if since < p.oldest {

@@ -21,6 +21,8 @@ type Watcher struct {
 	hub      *Hub
 	wake     func()
 	previous bool
+	// cannotSkip is set once History.Skip has declined.
+	cannotSkip bool
 
 	// The rest is guarded by the hub's mu. subject is nil once the watcher is closed.
 	subject *subject
@@ -87,7 +89,7 @@ func (w *Watcher) Next() (batch model.WatchBatch, ok bool, err error) {
 		case at.recent:
 			batch = selectBatch(at.events, w.subject.interval, at.revision)
 		default:
-			if batch, err = w.hub.history.Since(at.next, w.subject.contains); err != nil {
+			if batch, err = w.readHistory(at); err != nil {
 				return model.WatchBatch{}, false, err
 			}
 		}
@@ -101,6 +103,19 @@ func (w *Watcher) Next() (batch model.WatchBatch, ok bool, err error) {
 			return batch, true, nil
 		}
 	}
+}
+
+// readHistory reads the next step of the history. If that has none of the watched keys, they change rarely, so it
+// also skips to their next change.
+func (w *Watcher) readHistory(at cursorState) (model.WatchBatch, error) {
+	history, keys := w.hub.history, w.subject.interval
+	batch, err := history.Since(at.next, keys.contains)
+	if err != nil || len(batch.Events) > 0 || batch.Revision >= at.revision || w.cannotSkip {
+		return batch, err
+	}
+	next, ok, err := history.Skip(batch.Revision+1, keys.from, keys.to)
+	w.cannotSkip = !ok
+	return model.WatchBatch{Revision: next - 1}, err
 }
 
 // cursorState is the state of the hub at a watcher's cursor.
