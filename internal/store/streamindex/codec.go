@@ -78,7 +78,7 @@ func DecodeTree(b []byte) (t Tree, rest []byte, err error) {
 			d.Fail("expected no link after one of level 0")
 		}
 		level = d.number(level - 1)
-		t.Links[i] = Link{Level: uint8(level), Extent: d.extent(0), End: d.mark()}
+		t.Links[i] = Link{Level: uint8(level), Extent: d.extent(), End: d.mark()}
 	}
 	t.End = d.mark()
 	if d.Err != nil {
@@ -130,8 +130,8 @@ func (d *decoder) number(limit uint64) uint64 {
 	return v
 }
 
-func (d *decoder) extent(from raft.Position) Extent {
-	position := from + raft.Position(d.Uvarint())
+func (d *decoder) extent() Extent {
+	position := raft.Position(d.Uvarint())
 	return Extent{Position: position, Length: uint32(d.number(math.MaxInt32)), Checksum: d.Uint64()}
 }
 
@@ -139,10 +139,36 @@ func (d *decoder) mark() Mark {
 	return Mark{Offset: d.Uvarint(), Bytes: d.Uvarint(), Time: int64(d.Uvarint())}
 }
 
-// row replaces r with the row after it.
+// row replaces r with the row after it. A search passes a thousand rows, so it checks for errors only once.
 func (d *decoder) row(r *Row) {
-	r.Extent = d.extent(r.end())
-	r.Entry += raft.Index(d.Uvarint())
-	r.Revision += d.Uvarint()
-	r.Time += int64(d.Uvarint())
+	b := d.Rest
+	gap, i := uvarintAt(b, 0)
+	length, checksumAt := uvarintAt(b, i)
+	entries, i := uvarintAt(b, checksumAt+8)
+	revisions, i := uvarintAt(b, i)
+	elapsed, i := uvarintAt(b, i)
+	if i > len(b) || length > math.MaxInt32 {
+		d.Fail("expected a row, found %d bytes that don't begin with one", len(b))
+		return
+	}
+	r.Position = r.end() + raft.Position(gap)
+	r.Length = uint32(length)
+	r.Checksum = binary.LittleEndian.Uint64(b[checksumAt:])
+	r.Entry += raft.Index(entries)
+	r.Revision += revisions
+	r.Time += int64(elapsed)
+	d.Rest = b[i:]
+}
+
+// uvarintAt returns the varint at b[i], and the index after it. If there is none, that index is above len(b).
+func uvarintAt(b []byte, i int) (v uint64, next int) {
+	for shift := 0; i < len(b) && (shift < 63 || b[i] <= 1); shift += 7 {
+		c := b[i]
+		i++
+		v |= uint64(c&0x7f) << (shift & 63)
+		if c < 0x80 {
+			return v, i
+		}
+	}
+	return 0, len(b) + 1
 }

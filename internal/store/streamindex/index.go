@@ -48,9 +48,13 @@ type Mark struct {
 // After returns the mark after rows, which begin at m.
 func (m Mark) After(rows ...Row) Mark {
 	for i := range rows {
-		m = Mark{Offset: m.Offset + 1, Bytes: m.Bytes + uint64(rows[i].Length), Time: rows[i].Time}
+		m = m.next(&rows[i])
 	}
 	return m
+}
+
+func (m Mark) next(r *Row) Mark {
+	return Mark{Offset: m.Offset + 1, Bytes: m.Bytes + uint64(r.Length), Time: r.Time}
 }
 
 // Link points to a block, and through it to the older blocks of its tree.

@@ -1,6 +1,9 @@
 package streamindex
 
 import (
+	"slices"
+	"sync"
+
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
@@ -87,9 +90,15 @@ func (w *walker) links(links []Link, parent uint8) (more bool, err error) {
 	return true, nil
 }
 
+// blockBuffers has memory for blocks. A search reads several, each of tens of kilobytes.
+var blockBuffers = sync.Pool{New: func() any { return new([]byte) }}
+
 // block walks the older blocks of l's tree, and then its own rows.
 func (w *walker) block(l Link) (more bool, err error) {
-	b := make([]byte, l.Length)
+	buffer := blockBuffers.Get().(*[]byte)
+	defer blockBuffers.Put(buffer)
+	b := slices.Grow((*buffer)[:0], int(l.Length))[:l.Length]
+	*buffer = b
 	if err := load(w.log, b, l.Extent); err != nil {
 		return false, err
 	}
@@ -116,6 +125,6 @@ func (w *walker) block(l Link) (more bool, err error) {
 // row moves at over r, and visits r unless it is before the target.
 func (w *walker) row(at *Mark, r *Row) (more bool) {
 	before := *at
-	*at = before.After(*r)
+	*at = before.next(r)
 	return w.target.after(*at) || w.visit(Found{Row: *r, Before: before})
 }
