@@ -25,8 +25,9 @@ func (r *Reader) Find(ctx context.Context, from, to []byte) (name string, next [
 		if err != nil {
 			return "", nil, err
 		}
-		for _, item := range page.Items {
-			if bytes.Compare(item.Key, from) < 0 {
+		for i, item := range page.Items {
+			// Only the last key has to advance from.
+			if bytes.Compare(item.Key, from) < 0 || (i+1 < len(page.Items) && isPlain(item.Key)) {
 				continue
 			}
 			if name, from, err = r.examine(ctx, item.Key); name != "" || from == nil || err != nil {
@@ -38,6 +39,12 @@ func (r *Reader) Find(ctx context.Context, from, to []byte) (name string, next [
 		}
 	}
 	return "", from, nil
+}
+
+// isPlain reports whether a key belongs to no table, and says nothing about the keys after it.
+func isPlain(key []byte) bool {
+	_, section := tablecatalog.SectionOf(key)
+	return section == "" && tablecatalog.ForeignPrefix(key) == nil
 }
 
 // examine returns the name of the table that is found at a key, if any, and the next key to examine, or nil.

@@ -74,3 +74,24 @@ func TestFindMissesNoTableAmongOtherKeys(t *testing.T) {
 	found, _ := findAmong(t, tables, 10_000, "k/%d", "tenant/%d/name", "tenant/%d:name")
 	require.Equal(t, tables, found)
 }
+
+// onePage is a store that returns prepared items.
+type onePage []model.Item
+
+func (p onePage) Range(context.Context, model.RangeOptions) (model.RangeResult, error) {
+	return model.RangeResult{Items: p}, nil
+}
+
+func TestFindAllocatesNothingForAnotherApplicationsKey(t *testing.T) {
+	page := make(onePage, 1000)
+	for i := range page {
+		page[i].Key = fmt.Appendf(nil, "k/%09d", i)
+	}
+	r := tableview.NewReader(page, tableview.Options{})
+	require.Less(t, testing.AllocsPerRun(5, func() {
+		name, next, err := r.Find(t.Context(), nil, nil)
+		require.NoError(t, err)
+		require.Empty(t, name)
+		require.Nil(t, next)
+	}), 20.0)
+}
