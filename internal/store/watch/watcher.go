@@ -1,6 +1,7 @@
 package watch
 
 import (
+	"errors"
 	"slices"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
@@ -114,6 +115,9 @@ func (w *Watcher) readHistory(at cursorState) (model.WatchBatch, error) {
 		return batch, err
 	}
 	next, ok, err := history.Skip(batch.Revision+1, keys.from, keys.to)
+	if errors.Is(err, model.ErrCompacted) { // The window may still have those changes.
+		return batch, nil
+	}
 	w.cannotSkip = !ok
 	return model.WatchBatch{Revision: next - 1}, err
 }
