@@ -106,7 +106,7 @@ func (w *eventWalk) block(iter *pebble.Iterator, last statemachine.Revision) (mo
 		}
 		ev := statemachine.Event{Item: statemachine.Item{Key: c.key, Mod: c.rev}, Sub: c.sub, Deleted: c.deleted}
 		if !c.deleted && w.wanted(c.key) {
-			ev, err = w.view.points.readStored(c.key, c.rev)
+			ev, err = w.version(c)
 			if err == nil && (ev.Deleted || ev.Item.Mod != c.rev) {
 				err = fmt.Errorf("key %q changed at revision %d, but has no version there: %w",
 					logging.ShortKey(c.key), c.rev, errRecord)
@@ -121,6 +121,16 @@ func (w *eventWalk) block(iter *pebble.Iterator, last statemachine.Revision) (mo
 		err = fmt.Errorf("key %s: %w", formattedKey(bytes.Clone(iter.Key())), err)
 	}
 	return false, err
+}
+
+// version returns the version that a change in a block has written. The cache has it if it is still the key's latest.
+func (w *eventWalk) version(c change) (statemachine.Event, error) {
+	p, cache := &w.view.points, w.view.engine.store.cache
+	if found := cache.get(cache.keyOf(p.scope, c.key), c.rev, &p.copied); found.whole && found.Item.Mod == c.rev {
+		found.Sub = c.sub
+		return found.Event, nil
+	}
+	return p.readStored(c.key, c.rev)
 }
 
 // held visits some of the held changes.
