@@ -36,6 +36,8 @@ type leaf struct {
 
 	// used is set if the leaf was read since it was rewritten, or since eviction has passed it.
 	used atomic.Bool
+	// idle counts the successive visits of eviction that have found it unused.
+	idle int
 	// claim is set while a range loads the leaf, which has no records then.
 	claim *leafClaim
 	// charged is its part of leafMemory.used.
@@ -75,6 +77,7 @@ func appendLeafRecord(dst []byte, ev *statemachine.Event, bare bool) []byte {
 func (r leafRecord) mod() statemachine.Revision {
 	return statemachine.Revision(binary.LittleEndian.Uint64(r))
 }
+func (r leafRecord) version() uint64   { return binary.LittleEndian.Uint64(r[16:]) }
 func (r leafRecord) keyEnd() int       { return leafHeaderBytes + int(binary.LittleEndian.Uint32(r[32:])) }
 func (r leafRecord) valueSize() uint32 { return binary.LittleEndian.Uint32(r[36:]) }
 func (r leafRecord) deleted() bool     { return r.valueSize() == sizeDeleted }
@@ -93,7 +96,7 @@ func (r leafRecord) exact() leafRecord {
 func (r leafRecord) decode(item *statemachine.Item) {
 	item.Mod = r.mod()
 	item.Create = statemachine.Revision(binary.LittleEndian.Uint64(r[8:]))
-	item.Version = binary.LittleEndian.Uint64(r[16:])
+	item.Version = r.version()
 	item.Lease = binary.LittleEndian.Uint64(r[24:])
 	item.Key = r.key()
 	item.Value = r.exact()[r.keyEnd():]
@@ -144,7 +147,10 @@ func (l *leaf) fits(r leafRecord) bool {
 	return len(l.slots) < maxLeafKeys && len(l.data)+len(r) <= cap(l.data)
 }
 
-func (l *leaf) isCostly() bool { return l.steps >= costlySteps*(len(l.slots)+1) }
+// cost is what a scan of the range would pass for each record, in units of costlySteps.
+func (l *leaf) cost() int { return l.steps / (costlySteps * (len(l.slots) + 1)) }
+
+func (l *leaf) isCostly() bool { return l.cost() > 0 }
 
 // hasDeletesUpTo reports whether a rewrite may forget something.
 func (l *leaf) hasDeletesUpTo(horizon statemachine.Revision) bool {

@@ -8,8 +8,8 @@ import (
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 
-// recentDeletes is how many of an engine's last deletes its leaves keep at least, for readers that are behind. They
-// keep at most twice as many.
+// recentDeletes is how many deletes lie between two horizons. Leaves keep the deletes of the revisions since the last
+// but one, for readers that are behind.
 const recentDeletes = 512
 
 // leafIndex has an engine's leaves. It is safe for concurrent use.
@@ -132,7 +132,7 @@ func (x *leafIndex) write(ev *statemachine.Event, scratch *[]byte) {
 	case l.fits(record):
 		l.set(record)
 		x.memory.charge(l, l.size())
-	case (l.used.Load() || l.isCostly()) && x.memory.fits(l.size()):
+	case l.isCostly(), l.used.Load() && x.memory.fits(l.size()):
 		l.set(record)
 		x.replace(l, true)
 	default:

@@ -10,7 +10,7 @@ import (
 
 const (
 	// A load ends after loadKeys live keys or loadBytes. The range is then a long scan.
-	loadKeys, loadBytes = 512, 256 << 10
+	loadKeys, loadBytes = 256, 256 << 10
 	// maxClaimBytes limits leafClaim.written.
 	maxClaimBytes = 1 << 20
 )
@@ -64,7 +64,7 @@ func (x *leafIndex) finish(claimed, loaded *leaf) {
 		return
 	}
 	intact := loaded.within(claim.intact)
-	if intact.empty() || !x.memory.fits(int64(len(loaded.data)+len(claim.written))) {
+	if intact.empty() {
 		return
 	}
 	loaded.slots = append(loaded.slots[:0], loaded.slotsIn(intact)...)
@@ -77,7 +77,15 @@ func (x *leafIndex) finish(claimed, loaded *leaf) {
 		written = written[len(r):]
 	}
 	parts := loaded.rewrite(x.currentHorizon(), false)
-	for _, p := range parts {
+	if claim.reverse {
+		slices.Reverse(parts)
+	}
+	for i, p := range parts {
+		// The first part is where a queue has its deletes. Without it, each read would be slow while memory is tight.
+		if !x.memory.fits(p.size()) && (i > 0 || !p.isCostly()) {
+			notify(x.memory.tight)
+			return
+		}
 		x.add(p)
 	}
 	x.settle(parts)

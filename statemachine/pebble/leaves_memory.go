@@ -50,7 +50,7 @@ func (s *Store) trimLeaves() {
 	if !m.isTight() {
 		return
 	}
-	// Two turns drop every leaf, unless readers keep using it.
+	// Two turns drop every leaf, unless it is costly or readers keep using it.
 	for turns := 0; turns <= 2 && !m.fits(m.limit.Load()/4); {
 		switch {
 		case len(m.turn) == 0:
@@ -64,10 +64,15 @@ func (s *Store) trimLeaves() {
 	}
 }
 
-// evictStep is how many leaves evict looks at.
-const evictStep = 16
+const (
+	// evictStep is how many leaves evict looks at.
+	evictStep = 16
+	// maxIdleVisits limits for how long a costly leaf stays without use.
+	maxIdleVisits = 256
+)
 
-// evict drops those of the next leaves that were not used since its last visit. It reports whether more follow.
+// evict drops those of the next leaves that were not used since its last visit. A costly one stays for more visits, so
+// that a scan in small pages does not displace it. evict reports whether more leaves follow.
 func (x *leafIndex) evict() (more bool) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -78,7 +83,13 @@ func (x *leafIndex) evict() (more bool) {
 			return false
 		}
 		x.hand = l.to
-		if l.claim == nil && !l.used.Swap(false) {
+		switch {
+		case l.claim != nil:
+		case l.used.Swap(false):
+			l.idle = 0
+		case l.idle < min(l.cost(), maxIdleVisits):
+			l.idle++
+		default:
 			x.remove(l)
 		}
 		if l.to == nil {

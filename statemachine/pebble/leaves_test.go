@@ -142,6 +142,28 @@ func TestLeavesStayWithinTheirMemory(t *testing.T) {
 	}
 }
 
+// TestTheHeadOfAQueueStaysCheapWhileMemoryIsTight: the leaves are full at its first read, and turn over before the next.
+func TestTheHeadOfAQueueStaysCheapWhileMemoryIsTight(t *testing.T) {
+	t.Parallel()
+	e := tinyCacheEngine(t, 1<<20)
+	changeKeys(t, e, 0, 20_000, true)
+	for range 2 {
+		changeKeys(t, e, 0, 10_000, false)
+		changeKeys(t, e, 0, 2*recentDeletes, true)
+		changeKeys(t, e, 0, 2*recentDeletes, false)
+	}
+	for _, trims := range []bool{false, true} {
+		for from := 15_000; from < 20_000; from += 50 {
+			readKeys(t, e, from, from+50)
+			if trims {
+				e.store.trimLeaves()
+			}
+		}
+		_, steps := firstKey(t, e, false)
+		require.Equal(t, trims, steps == 0)
+	}
+}
+
 // TestALoadKeepsTheWritesThatOvertakeIt: if they are too many, it keeps the keys before them.
 func TestALoadKeepsTheWritesThatOvertakeIt(t *testing.T) {
 	t.Parallel()
@@ -183,6 +205,8 @@ func TestShortRangesAgreeWithTheModel(t *testing.T) {
 			if step%10 == 0 {
 				l.putLargeValue()
 			}
+			_, _, err := (&counter{engine: e, scope: e.scope, rev: e.Revision()}).read(keyRange{from: l.key()})
+			require.NoError(t, err) // It may leave leaves without values.
 			for range 8 {
 				l.compareShortRanges()
 			}

@@ -98,7 +98,7 @@ func (r *rangeRead) passRecords(data []byte, slots []uint32) (err error) {
 		case record.mod() > r.rev:
 			err = r.passRead(r.points.read, record.key())
 		case record.deleted():
-		case record.valueSize() == sizeOmitted && !r.bare:
+		case r.needsGet(record):
 			err = r.passRead(r.points.get, record.key())
 		default:
 			record.decode(&item)
@@ -106,6 +106,14 @@ func (r *rangeRead) passRecords(data []byte, slots []uint32) (err error) {
 		}
 	}
 	return err
+}
+
+// needsGet reports whether a record lacks something that the caller needs.
+func (r *rangeRead) needsGet(record leafRecord) bool {
+	if r.bare || record.valueSize() != sizeOmitted {
+		return false
+	}
+	return !r.KeysOnly || record.version() == 0 // A bare scan has no version.
 }
 
 // passRead passes a key to the caller if a method of pointReader finds it.

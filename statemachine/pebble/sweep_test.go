@@ -63,7 +63,7 @@ func TestSweeperGivesBackSpace(t *testing.T) {
 	open := func() (*Store, *Engine) {
 		s, err := openStore("store", Options{FS: fs})
 		require.NoError(t, err)
-		s.loops.Go(s.sweepLoop) // but not searchLoop, whose views would hold history back
+		s.loops.Go(s.sweepLoop) // but not cacheLoop, whose views would hold history back
 		t.Cleanup(func() { _ = s.Close() })
 		e, err := s.Engine(1, 1)
 		require.NoError(t, err)
