@@ -82,6 +82,15 @@ func (l Limits) withoutGarbage(heap int64) int64 {
 	return heap / (100 + percent) * 100
 }
 
+// ForPebble returns the part of the free memory from which DefaultCache and DefaultMemTable follow.
+func (l Limits) ForPebble(free int64) int64 {
+	if cgoEnabled && l.Go > 0 {
+		// Garbage may fill the heap up to GOMEMLIMIT, so Pebble and C's allocator must fit in the rest.
+		return (free + 1) / 2
+	}
+	return free
+}
+
 // DefaultCache returns the default size of Pebble's caches in total bytes of memory. 0 means no limit.
 func DefaultCache(total int64) int64 {
 	const largest = 80 << 20
@@ -111,8 +120,9 @@ func DefaultMemTable(total, smallest int64) int64 {
 func OfPebble(cache, memTable int64) Amount {
 	// The held commits take at most three times memTable on the heap, with their garbage.
 	const held, memTables = 3, 4
-	engine := Amount{Heap: held * memTable, Outside: cache / 5 * 4}
-	return engine.plusPebble(cache/5 + memTables*memTable)
+	leaves := cache / 16
+	engine := Amount{Heap: held*memTable + leaves, Outside: cache / 5 * 4}
+	return engine.plusPebble(cache/5 - leaves + memTables*memTable)
 }
 
 // OfPebbleData returns the memory of data that was just written to Pebble. It is held, and in the batch of a fold,

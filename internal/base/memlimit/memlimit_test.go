@@ -70,7 +70,7 @@ func TestPebblesBlocksAndMemTablesAreOutsideTheHeapWithCgo(t *testing.T) {
 	require.True(t, ok)
 	claim, use := Amount{Heap: 72, Outside: 64}, Amount{Heap: 4, Outside: 1}
 	if slices.Contains(build.Settings, debug.BuildSetting{Key: "CGO_ENABLED", Value: "1"}) {
-		claim, use = Amount{Heap: 24, Outside: 112}, Amount{Heap: 2, Outside: 3}
+		claim, use = Amount{Heap: 29, Outside: 107}, Amount{Heap: 2, Outside: 3}
 	}
 	require.Equal(t, claim, OfPebble(80, 8))
 	require.Equal(t, use, OfPebbleData(1))
@@ -80,4 +80,17 @@ func TestTheCachesGrowToAnEighthOfTheLimit(t *testing.T) {
 	for _, limit := range []int64{256 << 20, 2 << 30, 64 << 30} {
 		require.Equal(t, min(limit/8, math.MaxInt/4), DefaultCache(limit)+CacheGrowth(limit))
 	}
+}
+
+func TestWithCgoPebbleFitsBesideAFullHeap(t *testing.T) {
+	limits := Limits{Go: 96 << 20}
+	outside, free := int64(0), limits.Total()
+	for range 2 {
+		part := limits.ForPebble(free)
+		claim := OfPebble(DefaultCache(part), DefaultMemTable(part, 0))
+		outside += claim.Outside
+		free -= claim.Heap + claim.Outside
+	}
+	require.Less(t, outside, (limits.Total()-limits.Go)*3/4)
+	require.EqualValues(t, 1<<30, Limits{Process: 1 << 30}.ForPebble(1<<30))
 }

@@ -71,9 +71,9 @@ func Reserve(opts Options) *Account {
 		if a.inMemory {
 			return memlimit.Amount{}
 		}
-		a.cacheBytes = cmp.Or(opts.CacheBytes, memlimit.DefaultCache(free))
+		a.cacheBytes = cmp.Or(opts.CacheBytes, memlimit.DefaultCache(limits.ForPebble(free)))
 		// The first host keeps memtables that are large enough to be fast, however small the limit is.
-		a.memTableBytes = memlimit.DefaultMemTable(free, max(1<<20/a.rank, 256<<10))
+		a.memTableBytes = memlimit.DefaultMemTable(limits.ForPebble(free), max(1<<20/a.rank, 256<<10))
 		if opts.CacheBytes == 0 {
 			a.cacheGrowthBytes = memlimit.CacheGrowth(free) / a.rank
 		}
