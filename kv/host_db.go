@@ -50,7 +50,7 @@ func (s *Store) asReplica(others remotes) *handle.Replica {
 	r := &yieldingReplica{groupReplica: s.replica.(groupReplica), others: others}
 	view := *s
 	view.replica = r
-	view.serveLocalReads()
+	view.lendViews(s)
 	return &handle.Replica{
 		Store: &view, ID: uint64(s.group.ID()), Unable: r.unable, Guard: fault.NewAlarm(keepUpInterval, r.check).Guard,
 	}

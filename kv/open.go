@@ -81,7 +81,7 @@ func attach(group *replica.Group, opts AttachOptions, log *slog.Logger) (*Store,
 	}
 	s := &Store{group: group, maintainer: new(atomic.Pointer[history.Maintainer]), turns: turns.NewQueue()}
 	s.tables = new(txscope.Memo)
-	s.serveLocalReads()
+	s.lendViews(s)
 	s.maintainer.Store(maintainer)
 	s.behind = fault.NewAlarm(keepUpInterval, group.KeepingUp)
 	s.implicit = once.NewSet(sessionStore{s})

@@ -10,46 +10,60 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 )
 
-// localReads is a Store as the queries of tables use it.
-type localReads struct{ *Store }
-
-// serveLocalReads lets txscope find localReads. A copy of a Store has to call it again.
-func (s *Store) serveLocalReads() { s.embeddedDB = txscope.NewEmbedded(s, localReads{s}) }
-
-// EntryLimit implements txscope.Local.
-func (s localReads) EntryLimit() int { return s.replica.MaxBody() }
-
-// ReadInto implements txscope.Local.
-func (s localReads) ReadInto(ctx context.Context, r *txscope.Read, at GetOptions) (err error) {
-	switch {
-	case len(r.Keys) == 0:
-		r.Result, err = s.rangeInto(ctx, r, r.RangeAt(at))
-		return err
-	case len(r.Keys) == 1, budget.From(ctx) != nil: // A get usually needs no view, and charges a port's request.
-		r.Reset()
-		return r.SetFirst(s.GetInto(ctx, r.Spare(), r.Keys[0], at))
-	default:
-		return s.getLeading(ctx, r, at)
-	}
+// lender is a Store as the queries of tables use it.
+type lender struct {
+	*Store
+	// original is the store itself, or the one of which it is a copy.
+	original *Store
 }
 
-// getLeading reads several keys. It counts as a transaction of gets, which is what a client sends.
-func (s localReads) getLeading(ctx context.Context, r *txscope.Read, at GetOptions) (err error) {
+// lendViews lets txscope find the store's lender. A copy of a Store has to call it again.
+func (s *Store) lendViews(original *Store) {
+	s.embeddedDB = txscope.NewEmbedded(s, &lender{s, original})
+}
+
+// EntryLimit implements txscope.Local.
+func (s *lender) EntryLimit() int { return s.replica.MaxBody() }
+
+// Replica implements txscope.Local.
+func (s *lender) Replica() DB { return s.original }
+
+// Lend implements txscope.Local. It counts as one range.
+func (s *lender) Lend(ctx context.Context, loan *txscope.Loan, at GetOptions) (err error) {
+	if budget.From(ctx) != nil { // A port's request has to be charged for its memory.
+		return txscope.ErrNoView
+	}
 	var c call
-	s.beginRead(ctx, &c, rpc.VerbTxn)
-	defer s.end(&c, r.Keys[0], &err)
-	if s.sampling(&c) {
-		accesses := make([]inspect.Access, len(r.Keys))
-		for i, key := range r.Keys {
-			accesses[i] = inspect.NewAccess(key, rpc.OneKey, false)
-		}
-		s.sample(false, accesses...)
+	s.beginRead(ctx, &c, rpc.VerbRange)
+	defer s.end(&c, loan.Range.From, &err)
+	if err := at.Level.Validate(); err != nil {
+		return err
 	}
 	if err := s.waitForReadLevelTimed(ctx, &c, at.Level); kvmachine.StopsRead(err, at.Level, at.Revision) {
 		return err
 	}
 	_, err = kvmachine.ReadContext(ctx, s.replica, func(m *kvmachine.Machine) (struct{}, error) {
-		return struct{}{}, kvmachine.GetLeading(m, r, at.Revision)
+		return struct{}{}, kvmachine.Lend(m, loan, at.Revision)
 	})
-	return err
+	if err != nil {
+		return err
+	}
+	if s.sampling(&c) {
+		s.sample(false, accessesOf(loan)...)
+	}
+	if m := s.maintainer.Load(); m != nil {
+		loan.Range.Revision = at.Revision
+		m.NotePage(&loan.Range, &loan.Result)
+	}
+	return nil
+}
+
+func accessesOf(loan *txscope.Loan) (accesses []inspect.Access) {
+	if loan.Range.From != nil {
+		accesses = append(accesses, inspect.NewAccess(loan.Range.From, rpc.KeyRange, false))
+	}
+	for _, key := range loan.Keys {
+		accesses = append(accesses, inspect.NewAccess(key, rpc.OneKey, false))
+	}
+	return accesses
 }

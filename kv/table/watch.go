@@ -61,7 +61,7 @@ func (t *Table[K, V]) Watch(ctx context.Context, db model.DB, opts WatchOptions)
 			for i := range raw.Events {
 				row, previous := t.core.watch.DecodeEvent(db, &raw.Events[i])
 				e := &batch.Events[i]
-				e.Row, e.Err = typedRow[K, V](&t.core.schema, row)
+				e.Row, e.Err = typedRow[K, V](&t.core.schema, &row)
 				e.Deleted = raw.Events[i].Deleted()
 				e.Previous, _ = previous.(*V)
 			}
@@ -78,7 +78,7 @@ func (t *Table[K, V]) Mirror(ctx context.Context, db model.DB) *mirror.Mirror[K,
 	return mirror.NewTyped(ctx, db, mirror.Options{Prefix: []byte(t.core.schema.Rows)}, mirror.Codec[K, V]{
 		EncodeKey: func(key K) ([]byte, error) { return storeKeyOf(t.core, key) },
 		Decode: func(item model.Item) (K, V, error) {
-			row, err := typedRow[K, V](&t.core.schema, rows.Decode(item))
+			row, err := typedRow[K, V](&t.core.schema, new(rows.Decode(item)))
 			return row.Key, row.Value, err
 		},
 		Deadlines:  rows.Deadlines,

@@ -2,6 +2,9 @@ package pebble
 
 import "github.com/ledgerkv/ledgerkv/statemachine"
 
+// UseBuffer gives the view memory for its copy of an item. The view may use it until it is closed.
+func (v *view) UseBuffer(buf []byte) { v.points.copied = buf }
+
 // GetEach calls fn with the item of each key, until fn returns false. That of a missing key is zero. An item is valid
 // only during the call, which saves Get's copy.
 func (v *view) GetEach(keys [][]byte, fn func(statemachine.Item) bool) error {

@@ -95,15 +95,15 @@ func (h *Handle) get(ctx context.Context, key []byte, opts model.GetOptions) (re
 	})
 }
 
-// ReadInto implements txscope.Local. It takes the same shortcut as a get.
-func (h *Handle) ReadInto(ctx context.Context, read *txscope.Read, at model.GetOptions) error {
+// Lend implements txscope.Local. It takes the same shortcut as a get, and leaves all else to requests.
+func (h *Handle) Lend(ctx context.Context, loan *txscope.Loan, at model.GetOptions) error {
 	r := h.bound.Load()
 	isNew := r == nil
 	if isNew {
 		r = h.registry.current(h.name)
 	}
 	if replica := r.shortcut(at.Level); replica != nil {
-		err := read.From(ctx, replica.Store, at)
+		err := txscope.Lend(ctx, replica.Store, loan, at)
 		switch {
 		case !isNew && (err == nil || !replica.Unable(err)):
 			return err
@@ -112,7 +112,15 @@ func (h *Handle) ReadInto(ctx context.Context, read *txscope.Read, at model.GetO
 			return nil
 		}
 	}
-	return read.Request(ctx, h, at)
+	return txscope.ErrNoView
+}
+
+// Replica implements txscope.Local. A handle that is not bound may yet turn to another store of its name.
+func (h *Handle) Replica() model.DB {
+	if replica := h.bound.Load().shortcut(model.Linearizable); replica != nil {
+		return txscope.ReplicaOf(replica.Store)
+	}
+	return h
 }
 
 // Range implements model.DB.

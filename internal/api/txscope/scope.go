@@ -52,9 +52,9 @@ type Reader interface {
 	// Range is Tx.Range. It also prefetches the keys that related, unless nil, returns for the upcoming items.
 	// related must not use the transaction.
 	Range(opts model.RangeOptions, related func(model.Item) [][]byte) iter.Seq2[model.Item, error]
-	// ReadInto is Read.From at the attempt's revision. An error fails the attempt.
+	// Lend is the function of that name, at the attempt's revision. An error other than ErrNoView fails the attempt.
 	// It sees no writes and tracks nothing, so it REQUIRES: Attempt.ReadOnly.
-	ReadInto(r *Read) error
+	Lend(loan *Loan) error
 	// Prefetch is Tx.Prefetch, and also finds out which of the prefixes have no keys.
 	Prefetch(keys, prefixes [][]byte)
 	// Confirm makes the attempt see all writes that completed before the transaction began, or fails

@@ -14,7 +14,7 @@ type Embedded struct {
 	local Local
 }
 
-// NewEmbedded returns the mark of a store, whose Reads local serves. So the store needs no exported method for them.
+// NewEmbedded returns the mark of a store, whose Loans local serves. So the store needs no exported method for them.
 func NewEmbedded(store model.DB, local Local) Embedded { return Embedded{store, local} }
 
 // localFor returns nil unless db is the store itself.

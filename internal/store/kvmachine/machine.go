@@ -36,6 +36,8 @@ import (
 // A transaction or a pack that has no waiting caller (Entry.Unheard) has no Data.
 type Machine struct {
 	engine statemachine.Engine
+	// number is unique in this process; see txscope.View.Machine.
+	number uint64
 	// changing is a lock that Apply and Restore hold, for readers that need a consistent view of
 	// the leases, access state and applied index. It is a channel so that they can stop waiting.
 	changing chan struct{}
@@ -93,7 +95,7 @@ func NewMachine(engine statemachine.Engine) *Machine {
 	m := &Machine{
 		engine: engine, changing: make(chan struct{}, 1), live: unknownSize,
 		leases: newLeaseTable(), quotas: new(quotaTable), reservations: new(reservationQueue),
-		streams: newStreamTable(),
+		streams: newStreamTable(), number: machineCount.Add(1),
 	}
 	m.access.Store(new(access.State))
 	if memory, ok := engine.(*btree.Engine); ok {

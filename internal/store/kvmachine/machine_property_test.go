@@ -10,7 +10,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/kvop"
-	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
 	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
 	"github.com/ledgerkv/ledgerkv/internal/node/config"
 	"github.com/ledgerkv/ledgerkv/internal/store/image"
@@ -189,7 +188,6 @@ func TestMachineDoesWhatTheModelSays(t *testing.T) {
 			m, restart := openRestartable(t, engine)
 			o := newOracle()
 			index := statemachine.Index(0)
-			var reused txscope.Read
 			for round := range 400 {
 				var entries []statemachine.Entry
 				var wants []statemachine.Result
@@ -221,7 +219,7 @@ func TestMachineDoesWhatTheModelSays(t *testing.T) {
 				require.Equal(t, o.compacted, m.Compacted())
 				compareAccess(t, o, m)
 				compareReads(t, g, o, m)
-				compareReusedReads(t, g, o, m, &reused)
+				compareLentReads(t, g, o, m)
 			}
 		})
 	}

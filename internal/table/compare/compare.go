@@ -74,6 +74,16 @@ func (t *Table) Check(from source.Source, x *schema.Index, r tablecatalog.Index)
 	return nil
 }
 
+// HasFinished reports whether Check has nothing left to do for this generation of an index.
+func (t *Table) HasFinished(from source.Source, x *schema.Index, r tablecatalog.Index) bool {
+	known, err := t.comparisonOf(from, x, r)
+	if err != nil {
+		return false
+	}
+	at := known.at.Load()
+	return at != nil && t.hasCompared(*at)
+}
+
 // await compares the rows that a call has to wait for.
 func (c *comparer) await(ctx context.Context) error {
 	if !c.mustAdvance(false) {

@@ -94,25 +94,32 @@ func (l *latestComparison) join(p premise) *comparison {
 
 // comparisonOf returns what the process knows about an index in a source's store.
 func (t *Table) comparisonOf(from source.Source, x *schema.Index, r tablecatalog.Index) (*comparison, error) {
-	ctx, db := from.Store()
-	state := t.stores.At(from)
+	_, db := from.Store()
+	return t.comparisonIn(db, from, x, r)
+}
+
+// comparisonIn is comparisonOf for the source's DB, or for its replica.
+func (t *Table) comparisonIn(
+	db model.DB, from source.Source, x *schema.Index, r tablecatalog.Index,
+) (c *comparison, err error) {
+	ctx, _ := from.Store()
+	state := t.stores.In(db, source.MayBeStale(from))
 	key := indexGeneration{state.placeOf(ctx, db, t.schema.Rows), x, r.Generation}
 	state.mu.Lock()
-	c := state.comparisons[key]
+	c = state.comparisons[key]
 	state.mu.Unlock()
 	if c != nil {
 		return c, nil
 	}
-	stored, _, err := from.Untracked().Get(t.schema.CatalogKey)
+	// A handle reads the rows of its replica, so what is known about either holds for both.
+	if replica := txscope.ReplicaOf(db); txscope.AddressOf(replica) != txscope.AddressOf(db) {
+		c, err = t.comparisonIn(replica, from, x, r)
+	} else {
+		c, err = t.joinComparison(db, from, x, r)
+	}
 	if err != nil {
 		return nil, err
 	}
-	create := func() *latestComparison {
-		return &latestComparison{known: &comparison{shared: &sharedComparison{awaiting: make(chan struct{}, 1)}}}
-	}
-	latest := schema.Share(ctx, db, t.schema, create, x.Name, r.Generation, source.MayBeStale(from))
-	build, codec := txscope.InstanceOf(t.schema.BuildID), txscope.Comparable(t.schema.UserCodec)
-	c = latest.join(premise{x.Instance, build, codec, stored.ModRevision})
 	state.mu.Lock()
 	defer state.mu.Unlock()
 	if state.comparisons == nil {
@@ -123,6 +130,23 @@ func (t *Table) comparisonOf(from source.Source, x *schema.Index, r tablecatalog
 		state.comparisons[key] = c
 	}
 	return state.comparisons[key], nil
+}
+
+// joinComparison returns the comparison that a store has for the table's premise, which may be new.
+func (t *Table) joinComparison(
+	db model.DB, from source.Source, x *schema.Index, r tablecatalog.Index,
+) (*comparison, error) {
+	stored, _, err := from.Untracked().Get(t.schema.CatalogKey)
+	if err != nil {
+		return nil, err
+	}
+	create := func() *latestComparison {
+		return &latestComparison{known: &comparison{shared: &sharedComparison{awaiting: make(chan struct{}, 1)}}}
+	}
+	ctx, _ := from.Store()
+	latest := schema.Share(ctx, db, t.schema, create, x.Name, r.Generation, source.MayBeStale(from))
+	build, codec := txscope.InstanceOf(t.schema.BuildID), txscope.Comparable(t.schema.UserCodec)
+	return latest.join(premise{x.Instance, build, codec, stored.ModRevision}), nil
 }
 
 // referencesDenied reports whether the user may not read an index's references. Those of a compact table have the

@@ -30,7 +30,7 @@ func (q *Selection) Count(from source.Source) (int, error) {
 // countFiltered reads the rows. It returns the error of the first unreadable one with the number of the others.
 func (q *Selection) countFiltered(from source.Source) (count int, _ error) {
 	var unreadable error
-	err := q.Run(from, 0, func(m Match) bool {
+	err := q.Run(from, 0, func(m *Match) bool {
 		if m.Err == nil {
 			count++
 		}
@@ -117,11 +117,10 @@ func (q *Selection) countExpired(from source.Source, v *view, stored int) (expir
 	} else if n, err := from.Count(deadlines); err != nil || n > stored {
 		return 0, false, err
 	}
-	reads := source.OpenReads(from)
-	defer reads.Release()
+	first, end := deadlines.Bounds()
 	var rowKeys [][]byte
 	var passed []model.Item
-	for items, err := range reads.Scan(from, deadlines) {
+	for items, err := range source.ScanReused(from, first, end) {
 		if err != nil {
 			return 0, false, err
 		}
@@ -170,7 +169,7 @@ func (t *Table) deadlineBound(bound []byte) []byte {
 func (q *Selection) countEach(from source.Source, v *view) (int, error) {
 	v.KeysOnly = true
 	count := 0
-	for items, err := range v.scan(from, 0, q.related(from, v)) {
+	for items, err := range v.scan(from, q.related(from, v)) {
 		if err != nil {
 			return 0, err
 		}

@@ -42,7 +42,7 @@ func (d *deleter) batch(tx *txn.Tx, limit *source.BatchLimit) (more bool, _ erro
 	var skipped error
 	unfiltered := d.rest
 	unfiltered.filters = nil
-	err := unfiltered.Run(source.In(tx).Untracked(), limit.Size+1, func(m Match) bool {
+	err := unfiltered.Run(source.In(tx).Untracked(), limit.Size+1, func(m *Match) bool {
 		if limit.Reached() && m.position != nil {
 			more = true
 			return false
@@ -52,7 +52,7 @@ func (d *deleter) batch(tx *txn.Tx, limit *source.BatchLimit) (more bool, _ erro
 		switch byKey := d.rest.index == nil && len(d.rest.filters) == 0; {
 		case m.Err != nil && !byKey:
 			skipped = cmp.Or(skipped, m.Err)
-		case d.rest.accepts(m.Decoded):
+		case d.rest.accepts(&m.Decoded):
 			storeKeys = append(storeKeys, bytes.Clone(m.storeKey)) // The key shares its memory with the value.
 		}
 		return true

@@ -8,5 +8,7 @@
 //  2. A viewScan merges the stored keys with those entries.
 //  3. A queryRun reads and decodes the rows, and checks each against the entry that led to it.
 //
-// On a local replica, a run reuses its memory. A [Match] is therefore valid only until the run continues.
+// The reads are requests, or on a local replica those of a localRun. That needs one call of the store for a usual query,
+// skips the first stage while a plan holds, and reuses its memory. A [Match] is therefore valid only until the run
+// continues.
 package query

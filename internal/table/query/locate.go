@@ -16,7 +16,7 @@ func (q *Selection) locate(from source.Source) (*view, error) {
 	return v, q.locateIn(v, from)
 }
 
-// locateIn is locate for a view that is zero, except perhaps for its reads and memory.
+// locateIn is locate for a view that is zero, except perhaps for its memory.
 func (q *Selection) locateIn(v *view, from source.Source) error {
 	expected := len(q.table.owed.ExpectedAt(from))
 	err := q.openView(v, from)
@@ -30,9 +30,6 @@ func (q *Selection) locateIn(v *view, from source.Source) error {
 }
 
 func (q *Selection) openView(v *view, from source.Source) error {
-	if q.err != nil {
-		return q.err
-	}
 	q, err := q.resolved()
 	if err != nil {
 		return err
@@ -42,7 +39,7 @@ func (q *Selection) openView(v *view, from source.Source) error {
 		return err
 	}
 	if q.index == nil {
-		q.setBounds(v, q.table.schema.Rows)
+		q.selectStored(v, tablecatalog.Layout{}, false)
 		q.useUnmigrated(v, unmigrated)
 		return nil
 	}
@@ -55,19 +52,30 @@ func (q *Selection) openView(v *view, from source.Source) error {
 	if from.Restarts() != restarts && len(q.table.owed.ExpectedAt(from)) > 0 {
 		return q.openView(v, from)
 	}
-	v.layout = q.table.schema.Layout(q.index.Name, r)
-	q.setBounds(v, v.layout.Entries())
-	q.useUnmigrated(v, unmigrated)
 	// A client keeps the range, with which a transaction prefetches the row.
-	if _, db := from.Store(); q.value != "" && v.layout.OneKeyPerValue() && (v.reads != nil || txscope.IsEmbedded(db)) {
-		v.setOnly(q.value)
-	}
+	_, db := from.Store()
+	q.selectStored(v, q.table.schema.Layout(q.index.Name, r), v.memory != nil || txscope.IsEmbedded(db))
+	q.useUnmigrated(v, unmigrated)
 	err = q.table.addUnindexed(from, q.index, r, v)
 	if err == nil && v.partial {
 		err = q.table.schema.CheckOmitted(from, v.unreadable)
 		v.unreadable = nil // Such a row has no index value, and must not fail the queries for other rows.
 	}
 	return err
+}
+
+// selectStored makes a view have the selected rows, or the selected entries of an index with a layout. With mayGet, it
+// reads the one entry of a unique value by its key.
+func (q *Selection) selectStored(v *view, layout tablecatalog.Layout, mayGet bool) {
+	if q.index == nil {
+		q.setBounds(v, q.table.schema.Rows)
+		return
+	}
+	v.layout = layout
+	q.setBounds(v, layout.Entries())
+	if mayGet && q.value != "" && layout.OneKeyPerValue() {
+		v.setOnly(q.value)
+	}
 }
 
 // entriesOf returns the selected entries of an index.
@@ -86,8 +94,8 @@ func (q *Selection) setBounds(v *view, prefix string) {
 		from = max(from, q.after+"\x00")
 	}
 	v.offset = len(prefix) - len(lowest)
-	v.From = source.Bound(append(append(v.memory.forBound(v.offset+len(from)), prefix[:v.offset]...), from...))
-	v.To = source.Bound(append(append(v.memory.forBound(v.offset+len(to)), prefix[:v.offset]...), to...))
+	v.From = source.Bound(append(append(v.memory.take(v.offset+len(from)), prefix[:v.offset]...), from...))
+	v.To = source.Bound(append(append(v.memory.take(v.offset+len(to)), prefix[:v.offset]...), to...))
 	v.Reverse = q.reverse
 }
 

@@ -9,33 +9,23 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/api/limits/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/api/scan/paging"
-	"github.com/ledgerkv/ledgerkv/internal/table/schema"
 	"github.com/ledgerkv/ledgerkv/internal/table/source"
 	"github.com/ledgerkv/ledgerkv/internal/table/tablekey"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
-// First returns the first match. Its error wraps model.ErrNotFound if there is none.
-func (q *Selection) First(from source.Source) schema.Decoded {
-	var first schema.Decoded
-	found := false
-	err := q.Run(from, 1, func(m Match) bool {
-		first = m.Decoded
-		found = true
-		return false
-	})
-	if err == nil && !found {
+// First calls take with the first match. Its error wraps model.ErrNotFound if there is none.
+func (q *Selection) First(from source.Source, take func(*Match) (more bool)) error {
+	visited, err := q.run(from, 1, take)
+	if err == nil && !visited {
 		err = fmt.Errorf("table %s: no row matches the query: %w", q.table.schema.Name, model.ErrNotFound)
 	}
-	if err != nil {
-		return schema.Decoded{Err: err}
-	}
-	return first
+	return err
 }
 
 // Page calls add for each row of a page. It returns the errors of single rows apart from an error that voids the page.
 func (q *Selection) Page(
-	ctx context.Context, db model.DB, size int, add func(schema.Decoded),
+	ctx context.Context, db model.DB, size int, add func(*Match),
 ) (next string, _, _ error) {
 	if size < 1 {
 		return "", nil, q.table.schema.Invalid("page size", fmt.Errorf("expected at least 1, found %d", size))
@@ -45,7 +35,7 @@ func (q *Selection) Page(
 	var failures []error
 	var gauge paging.Gauge
 	var tooLarge error
-	err := q.Run(q.Snapshot(ctx, db), min(size, kvlimit.MaxLimit-1)+1, func(m Match) bool {
+	err := q.Run(q.Snapshot(ctx, db), min(size, kvlimit.MaxLimit-1)+1, func(m *Match) bool {
 		switch {
 		case m.position == nil: // It follows the last row, so it needs no cursor.
 			failures = append(failures, m.Err)
@@ -55,7 +45,7 @@ func (q *Selection) Page(
 		case m.Err != nil:
 			failures = append(failures, m.Err)
 		default:
-			add(m.Decoded)
+			add(m)
 			rows++
 		}
 		if rows+len(failures) < size { // A complete page needs no more memory.
@@ -88,9 +78,12 @@ func (q *Selection) scope() tablekey.Scope {
 	return scope
 }
 
-// resolved returns the query with the position of its cursor. The cursor is checked only when the query runs, because
-// Reversed or a bound may follow Resume.
+// resolved returns the query with the position of its cursor, or the error of an argument. The cursor is checked only
+// when the query runs, because Reversed or a bound may follow Resume.
 func (q *Selection) resolved() (*Selection, error) {
+	if q.err != nil {
+		return nil, q.err
+	}
 	if q.cursor == "" || q.after != "" { // A Delete moves on from the cursor.
 		return q, nil
 	}

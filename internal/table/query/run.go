@@ -11,9 +11,11 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
-// Match is a selected row. Its slices, and what its value points to, are valid only until the run continues.
+// Match is a selected row. It is valid only during the call that gets it, as is what its key and value point to.
 type Match struct {
 	schema.Decoded
+	// Ahead is how many rows have been read and not yet passed, including this one.
+	Ahead int
 	// position is nil for a row whose index values can't be computed.
 	position []byte
 	storeKey []byte
@@ -22,41 +24,46 @@ type Match struct {
 }
 
 // Run calls visit for each match until it returns false. expected is the number of matches that visit
-// will take, or 0 if that is unknown. The value of the match at which visit stops stays valid.
-func (q *Selection) Run(from source.Source, expected int, visit func(Match) bool) error {
-	visited, err := q.runOnce(from, expected, visit)
-	if !visited && source.RestartAfter(from, err) {
-		_, err = q.runOnce(from, expected, visit)
-	}
+// will take, or 0 if that is unknown.
+func (q *Selection) Run(from source.Source, expected int, visit func(*Match) bool) error {
+	_, err := q.run(from, expected, visit)
 	return err
 }
 
-// runOnce also reports whether it has called visit.
-func (q *Selection) runOnce(from source.Source, expected int, visit func(Match) bool) (visited bool, _ error) {
-	reads := source.OpenReads(from)
-	defer reads.Release()
-	r := newRun(reads)
-	v := r.view
-	defer v.memory.reset()
-	*r = queryRun{Selection: q, source: from, view: v, visit: visit, expected: expected}
-	if err := q.locateIn(v, from); err != nil {
-		return false, err
+// run also reports whether it has called visit.
+func (q *Selection) run(from source.Source, expected int, visit func(*Match) bool) (visited bool, _ error) {
+	visited, err := q.runOnce(from, expected, visit)
+	if !visited && source.RestartAfter(from, err) {
+		return q.runOnce(from, expected, visit)
 	}
-	r.unmigrated = v.unmigrated
-	if s, ok := source.AsUpdate(from); ok {
-		r.update = s
-		r.yielded = map[string]bool{}
+	return visited, err
+}
+
+func (q *Selection) runOnce(from source.Source, expected int, visit func(*Match) bool) (visited bool, err error) {
+	var r *queryRun
+	var visitAll func() (more bool, _ error)
+	if source.IsLocal(from) {
+		l := idleRuns.Get().(*localRun)
+		defer l.release()
+		r = &l.run
+		r.view = &l.view
+		r.row = l.row
+		l.row = rowMemory{}
+		visitAll = l.visitAll
+	} else {
+		r = &queryRun{view: new(view)}
+		visitAll = r.visitByRequests
 	}
-	r.scan = viewScan{view: v, from: from, visitor: r}
-	if reads == nil {
-		r.scan.related = q.related(from, v)
-	}
+	r.Selection = q
+	r.source = from
+	r.visit = visit
+	r.expected = expected
 	defer r.stopHold()
-	more, err := r.scan.run(expected)
+	more, err := visitAll()
 	// These come last, so that they keep nobody from the other rows.
-	for i := 0; more && i < len(v.unreadable); i++ {
+	for i := 0; more && i < len(r.view.unreadable); i++ {
 		r.visited = true
-		more = visit(Match{Decoded: v.unreadable[i]})
+		more = visit(&Match{Decoded: r.view.unreadable[i], Ahead: 1})
 	}
 	return r.visited, err
 }
@@ -66,9 +73,8 @@ type queryRun struct {
 	*Selection
 	source source.Source
 	view   *view
-	scan   viewScan
 	// visit and expected are the arguments of Run. visited is set once visit has been called.
-	visit    func(Match) bool
+	visit    func(*Match) bool
 	expected int
 	visited  bool
 	// unmigrated is nil in a run that compares the stored entries with the stored rows.
@@ -79,18 +85,43 @@ type queryRun struct {
 	yielded map[string]bool
 	// hold is nil until the caller's code runs between two reads. Its timer may outlive the run.
 	hold *paging.Hold
-	// lastValue is the memory of the last row that was decoded, or nil.
-	lastValue any
+	// match is the argument of visit, and row the memory to which it points.
+	match Match
+	row   rowMemory
+}
+
+// rowMemory has the pointers into which the last row was decoded. They may be nil, or of another table's types.
+type rowMemory struct{ key, value any }
+
+// visitByRequests visits the selected rows, and reports whether the visitor wants more.
+func (r *queryRun) visitByRequests() (more bool, _ error) {
+	v := r.view
+	if err := r.locateIn(v, r.source); err != nil {
+		return false, err
+	}
+	r.unmigrated = v.unmigrated
+	if s, ok := source.AsUpdate(r.source); ok {
+		r.update = s
+		r.yielded = map[string]bool{}
+	}
+	s := viewScan{view: v, from: r.source, visitor: r, related: r.related(r.source, v)}
+	s.scanState = v.beginScan(r.expected)
+	return s.run()
 }
 
 // visitChunk implements chunkVisitor.
 func (r *queryRun) visitChunk(items []model.Item) (more bool, _ error) {
+	r.startHold()
+	return r.visitRows(items)
+}
+
+// startHold makes compaction wait while the caller's code runs.
+func (r *queryRun) startHold() {
 	runsCallerCode := r.expected == 0 || len(r.filters) > 0
 	if runsCallerCode && r.hold == nil {
 		r.hold = new(paging.Hold)
 		source.StartHold(r.hold, r.source)
 	}
-	return r.visitRows(items)
 }
 
 func (r *queryRun) stopHold() {
@@ -99,28 +130,23 @@ func (r *queryRun) stopHold() {
 	}
 }
 
-// getRows is source.GetLeading. The items are valid until its next call.
+// getRows is source.GetLeading.
 func (r *queryRun) getRows(storeKeys [][]byte) ([]model.Item, error) {
 	s, ok := r.source.(*source.Snapshot)
-	if ok && r.view.reads == nil && r.view.only != nil && len(storeKeys) == 1 {
+	if ok && r.view.only != nil && len(storeKeys) == 1 {
 		row, _, err := s.Get(storeKeys[0]) // A get costs half as much as a transaction of one.
 		return []model.Item{row}, err
 	}
-	return r.view.reads.GetLeading(r.source, storeKeys)
+	return source.GetLeading(r.source, storeKeys)
 }
 
 func (r *queryRun) wrote(storeKey []byte) bool {
-	return r.view.reads == nil && source.Wrote(r.source, storeKey)
+	return r.view.memory == nil && source.Wrote(r.source, storeKey)
 }
 
 // visitRows calls visit with the rows for some of the selected keys. It stops if visit returns false or a read fails.
 func (r *queryRun) visitRows(items []model.Item) (more bool, err error) {
-	var storeKeys [][]byte
-	if m := r.view.memory; m != nil {
-		storeKeys = r.appendStoreKeys(m.storeKeys[:0], &m.rowKeys, r.view, items)
-	} else {
-		storeKeys = r.storeKeysOf(r.view, items)
-	}
+	storeKeys := r.storeKeysOf(r.view, items)
 	for done := 0; done < len(items); {
 		passed, err := r.visitLeading(items[done:], storeKeys[done:])
 		if passed == 0 {
@@ -137,11 +163,7 @@ func (r *queryRun) visitLeading(items []model.Item, storeKeys [][]byte) (_ int, 
 	if r.index != nil || slices.ContainsFunc(storeKeys, r.wrote) {
 		rows, err = r.getRows(storeKeys)
 	} else {
-		var newest model.Revision
-		for i := range items {
-			newest = max(newest, items[i].ModRevision)
-		}
-		err = r.table.rows.CheckEncodingAt(r.source, newest)
+		err = r.checkEncoding(items)
 	}
 	if err != nil {
 		return 0, err
@@ -150,63 +172,96 @@ func (r *queryRun) visitLeading(items []model.Item, storeKeys [][]byte) (_ int, 
 	if err != nil {
 		return 0, err
 	}
-	tx, isTx := r.source.(source.InTx)
-	for i := range rows {
-		if isTx && tx.Tx.Err() != nil { // The body of the loop may have failed it.
-			return 0, tx.Tx.Err()
-		}
-		row := rows[i]
-		if !expired[i] && !r.visitRow(items[i].Key[r.view.offset:], storeKeys[i], &row) {
-			return 0, nil
-		}
+	if more, err := r.visitFetched(items, storeKeys, rows, expired); !more {
+		return 0, err
 	}
 	return len(rows), nil
 }
 
-// visitRow calls visit if a stored row, which may be missing, is a match. It reports whether to continue.
-// It may change *row.
-func (r *queryRun) visitRow(position, storeKey []byte, row *model.Item) (more bool) {
-	if row.Key == nil && r.wrote(storeKey) {
-		return true
+// checkEncoding checks the rows of a query that has not read the catalog.
+func (r *queryRun) checkEncoding(rows []model.Item) error {
+	var newest model.Revision
+	for i := range rows {
+		newest = max(newest, rows[i].ModRevision)
 	}
-	m := Match{position: position, storeKey: storeKey}
+	return r.table.rows.CheckEncodingAt(r.source, newest)
+}
+
+// visitFetched visits rows, which belong to the first items. expired may be nil. A query by key needs no storeKeys.
+func (r *queryRun) visitFetched(
+	items []model.Item, storeKeys [][]byte, rows []model.Item, expired []bool,
+) (more bool, _ error) {
+	tx, isTx := r.source.(source.InTx)
+	m := &r.match
+	for i := range rows {
+		if isTx && tx.Tx.Err() != nil { // The body of the loop may have failed it.
+			return false, tx.Tx.Err()
+		}
+		if expired != nil && expired[i] {
+			continue
+		}
+		m.Ahead = len(rows) - i
+		m.position = items[i].Key[r.view.offset:]
+		m.storeKey = items[i].Key
+		if r.index != nil {
+			m.storeKey = storeKeys[i]
+		}
+		if !r.visitRow(m, &rows[i]) {
+			return false, nil
+		}
+	}
+	return true, nil
+}
+
+// visitRow calls visit if a stored row, which may be missing, is a match. It reports whether to continue.
+func (r *queryRun) visitRow(m *Match, row *model.Item) (more bool) {
+	storeKey, data := m.storeKey, row.Value
 	switch {
+	case row.Key == nil && r.wrote(storeKey):
+		return true
 	case len(r.unmigrated) > 0 && r.unmigrated.Has(storeKey) && !r.wrote(storeKey):
 		migrated := r.unmigrated[string(storeKey)]
 		if migrated.Deleted {
 			return true
 		}
-		*row = migrated.Item
+		data = migrated.Value
 		m.Decoded = r.table.owed.DecodeMigrated(migrated)
 	case row.Key == nil:
+		m.Decoded = schema.Decoded{}
 		m.Key, m.Err = r.table.schema.DecodeKey(storeKey)
 	default:
 		r.decode(&m.Decoded, row)
 	}
-	m.size = len(row.Value)
-	if r.index != nil && m.Err == nil && !r.checkEntry(&m, row.Value) {
+	m.size = len(data)
+	if r.index != nil && m.Err == nil && !r.checkEntry(m, data) {
 		return true
 	}
 	if r.update.Tx != nil && m.Unknown {
 		source.NoteUnknown(r.update.Tx, storeKey)
 	}
-	if len(r.filters) > 0 && !r.accepts(m.Decoded) {
+	if len(r.filters) > 0 && !r.accepts(&m.Decoded) {
 		return true
 	}
 	r.visited = true
 	return r.visit(m)
 }
 
-// decode decodes a stored row into d, which is zero.
+// decode decodes a stored row into d, and into the run's memory.
 func (r *queryRun) decode(d *schema.Decoded, row *model.Item) {
-	t := r.table
-	if r.view.reads != nil && t.schema.CodecKeepsBytes {
-		row.Value = bytes.Clone(row.Value)
+	t := r.table.schema
+	*d = schema.Decoded{Revision: row.ModRevision}
+	if d.Key, d.Err = t.DecodeKeyInto(r.row.key, row.Key); d.Err != nil {
+		return
 	}
-	r.lastValue = t.schema.Recycle(r.lastValue)
-	t.schema.DecodeInto(d, r.lastValue, row)
+	data := row.Value
+	if t.CodecKeepsBytes && r.view.memory != nil { // A localRun reuses the memory.
+		data = bytes.Clone(data)
+	}
+	r.row.key = d.Key
+	r.row.value = t.Recycle(r.row.value)
+	d.Value, d.Unknown, d.Err = t.DecodeValueInto(r.row.value, row.Key, data)
 	if d.Unknown {
-		*d = t.schema.CheckRenamed(t.schema.StateAt(r.source), *row, *d)
+		*d = t.CheckRenamed(t.StateAt(r.source), *row, *d)
 	}
 }
 

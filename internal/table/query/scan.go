@@ -6,14 +6,13 @@ import (
 	"slices"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/limits/kvlimit"
-	"github.com/ledgerkv/ledgerkv/internal/api/scan/paging"
 	"github.com/ledgerkv/ledgerkv/internal/table/source"
 	"github.com/ledgerkv/ledgerkv/internal/table/tablecatalog"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
-// viewScan passes the keys of a view to a visitor, in chunks. An index's keys are long, and include the entries of
-// unindexed rows. Its stages are methods, because a chain of iterators would allocate more than a small query's rows.
+// viewScan reads the keys of a view by requests, and passes them to a visitor in chunks. An index's keys are long, and
+// include the entries of unindexed rows.
 type viewScan struct {
 	view    *view
 	from    source.Source
@@ -21,12 +20,72 @@ type viewScan struct {
 	// related is for ScanAhead.
 	related source.RelatedKeys
 
+	scanState
+}
+
+// scanState is how far the stored keys of a view have been read. Its methods read nothing themselves.
+type scanState struct {
+	// left has the stored keys from the last advance on, and how many of them to read before the next.
+	left model.RangeOptions
+	// passed counts the keys that were taken since then, and last is the last of them.
+	passed int
+	last   []byte
+
 	converter tablecatalog.Converter
 	// unindexed has the view's computed entries that are still ahead.
 	unindexed []model.Item
-	// passed counts the stored keys of the current range, and last is the last of them.
-	passed int
-	last   []byte
+}
+
+// beginScan returns the state before the first read. If expected is not 0, that reads so many keys.
+func (v *view) beginScan(expected int) (s scanState) {
+	s.unindexed = v.unindexed
+	if v.only == nil {
+		s.left = v.layout.Stored(v.RangeOptions)
+		s.left.Limit = expected
+	}
+	return s
+}
+
+// advance removes the keys that were taken from left. The next read is larger, since they have not been enough.
+func (s *scanState) advance() {
+	if s.passed > 0 {
+		s.left = source.After(s.left, s.last)
+		s.left.Limit = min(2*s.left.Limit, kvlimit.MaxLimit)
+		s.passed = 0
+	}
+}
+
+// take returns the view's keys for the next stored ones, of which there is at least one. It modifies those.
+func (s *scanState) take(v *view, stored []model.Item) []model.Item {
+	s.passed += len(stored)
+	s.last = stored[len(stored)-1].Key
+	return s.merge(v, s.converter.Convert(&v.layout, &v.RangeOptions, stored))
+}
+
+// rest returns the view's keys that follow the last stored one.
+func (s *scanState) rest(v *view) []model.Item {
+	held := s.merge(v, s.converter.Held)
+	return append(slices.Clip(held), s.unindexed...)
+}
+
+// merge returns long keys, and the computed entries up to the last of them.
+func (s *scanState) merge(v *view, items []model.Item) []model.Item {
+	items = v.withoutUnmigrated(items)
+	if len(items) == 0 || len(s.unindexed) == 0 {
+		return items
+	}
+	n, found := slices.BinarySearchFunc(s.unindexed, items[len(items)-1], v.compare)
+	if found {
+		n++
+	}
+	if n > 0 {
+		items = slices.Concat(items, s.unindexed[:n])
+		slices.SortFunc(items, v.compare)
+		// Release 0.3 leaves the mark when it indexes a row.
+		items = slices.CompactFunc(items, func(a, b model.Item) bool { return bytes.Equal(a.Key, b.Key) })
+		s.unindexed = s.unindexed[n:]
+	}
+	return items
 }
 
 // chunkVisitor takes the chunks of a viewScan.
@@ -41,120 +100,51 @@ type yielder func([]model.Item, error) bool
 func (y yielder) visitChunk(items []model.Item) (more bool, _ error) { return y(items, nil), nil }
 
 // scan yields the chunks of a viewScan. An error is the last element.
-func (v *view) scan(from source.Source, expected int, related source.RelatedKeys) iter.Seq2[[]model.Item, error] {
+func (v *view) scan(from source.Source, related source.RelatedKeys) iter.Seq2[[]model.Item, error] {
 	return func(yield func([]model.Item, error) bool) {
-		s := viewScan{view: v, from: from, visitor: yielder(yield), related: related}
-		if _, err := s.run(expected); err != nil {
+		s := viewScan{view: v, from: from, visitor: yielder(yield), related: related, scanState: v.beginScan(0)}
+		if _, err := s.run(); err != nil {
 			yield(nil, err)
 		}
 	}
 }
 
-// run visits all keys, and reports whether the visitor wants more. If expected is not 0, it reads that many at first.
-func (s *viewScan) run(expected int) (more bool, err error) {
-	v := s.view
-	s.unindexed = v.unindexed
-	if v.memory != nil {
-		s.converter.Memory = &v.memory.longKeys
-	}
-	if v.only != nil {
+// run visits the keys that are left, and reports whether the visitor wants more.
+func (s *viewScan) run() (more bool, err error) {
+	if s.view.only != nil {
 		more, err = s.readKey()
 	} else {
-		more, err = s.readRanges(expected)
+		more, err = s.readRanges()
 	}
-	if more {
-		more, err = s.merge(s.converter.Held)
+	if !more {
+		return false, err
 	}
-	if more {
-		more, err = s.visit(s.unindexed)
-	}
-	return more, err
+	return s.visit(s.rest(s.view))
 }
 
 func (s *viewScan) readKey() (more bool, _ error) {
-	entries, err := s.view.reads.Get(s.from, s.view.only)
-	if len(entries) == 0 {
+	entry, found, err := s.from.Get(s.view.only)
+	if !found {
 		return err == nil, err
 	}
-	return s.take(entries)
+	return s.visit(s.take(s.view, []model.Item{entry}))
 }
 
-func (s *viewScan) readRanges(expected int) (more bool, err error) {
-	opts := s.view.layout.Stored(s.view.RangeOptions)
-	for opts.Limit = expected; ; opts.Limit = min(2*opts.Limit, kvlimit.MaxLimit) {
-		s.passed = 0
-		if s.view.reads != nil {
-			more, err = s.readPages(opts)
-		} else {
-			more, err = s.readSource(opts)
-		}
-		switch {
-		case !more || expected == 0 || s.passed < opts.Limit:
-			return more, err
-		case opts.Reverse:
-			opts.To = bytes.Clone(s.last) // The next read may reuse its memory.
-		default:
-			opts.From = source.Successor(s.last)
-		}
-	}
-}
-
-// readSource takes a range from the source.
-func (s *viewScan) readSource(opts model.RangeOptions) (more bool, _ error) {
-	for items, err := range source.ScanAhead(s.from, opts, s.related) {
-		if err != nil {
-			return false, err
-		}
-		if more, err := s.take(items); !more {
-			return false, err
-		}
-	}
-	return true, nil
-}
-
-// readPages takes a range from the view's reads.
-func (s *viewScan) readPages(opts model.RangeOptions) (more bool, _ error) {
-	ctx, _ := s.from.Store()
-	opts.MaxBytes = source.PageBytes
-	for page, err := range paging.Read(ctx, s.view.reads, opts, uint64(opts.Limit)) {
-		if err != nil {
-			return false, err
-		}
-		for items := range slices.Chunk(page.Items, source.ChunkItems) {
-			if more, err := s.take(items); !more {
+func (s *viewScan) readRanges() (more bool, _ error) {
+	for {
+		for items, err := range source.ScanAhead(s.from, s.left, s.related) {
+			if err != nil {
+				return false, err
+			}
+			if more, err := s.visit(s.take(s.view, items)); !more {
 				return false, err
 			}
 		}
+		if s.left.Limit == 0 || s.passed < s.left.Limit {
+			return true, nil
+		}
+		s.advance()
 	}
-	return true, nil
-}
-
-// take passes on the next stored keys, of which there is at least one.
-func (s *viewScan) take(stored []model.Item) (more bool, _ error) {
-	s.passed += len(stored)
-	s.last = stored[len(stored)-1].Key
-	return s.merge(s.converter.Convert(&s.view.layout, &s.view.RangeOptions, stored))
-}
-
-// merge visits long keys, and the computed entries up to the last of them.
-func (s *viewScan) merge(items []model.Item) (more bool, _ error) {
-	v := s.view
-	items = v.withoutUnmigrated(items)
-	if len(items) == 0 {
-		return true, nil
-	}
-	n, found := slices.BinarySearchFunc(s.unindexed, items[len(items)-1], v.compare)
-	if found {
-		n++
-	}
-	if n > 0 {
-		items = slices.Concat(items, s.unindexed[:n])
-		slices.SortFunc(items, v.compare)
-		// Release 0.3 leaves the mark when it indexes a row.
-		items = slices.CompactFunc(items, func(a, b model.Item) bool { return bytes.Equal(a.Key, b.Key) })
-		s.unindexed = s.unindexed[n:]
-	}
-	return s.visit(items)
 }
 
 func (s *viewScan) visit(items []model.Item) (more bool, _ error) {

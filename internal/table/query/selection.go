@@ -28,7 +28,7 @@ type Selection struct {
 	// level applies outside a transaction.
 	level model.ReadLevel
 	// A selected row passes all filters. The slice is shared between copies of a query.
-	filters []func(schema.Decoded) bool
+	filters []func(*schema.Decoded) bool
 	err     error
 }
 
@@ -115,7 +115,7 @@ func (q *Selection) StartsWith(fields []any) *Selection {
 }
 
 // Filter selects the rows for which keep returns true. valid is false if the program has passed no function.
-func (q *Selection) Filter(valid bool, keep func(schema.Decoded) bool) *Selection {
+func (q *Selection) Filter(valid bool, keep func(*schema.Decoded) bool) *Selection {
 	if !valid {
 		return q.narrow("Filter", nil, nil, errors.New("expected a function, found nil"))
 	}
@@ -125,7 +125,7 @@ func (q *Selection) Filter(valid bool, keep func(schema.Decoded) bool) *Selectio
 }
 
 // accepts reports whether a row passes the filters. One with an error does, so that the caller learns of it.
-func (q *Selection) accepts(row schema.Decoded) bool {
+func (q *Selection) accepts(row *schema.Decoded) bool {
 	for _, filter := range q.filters {
 		if row.Err == nil && !filter(row) {
 			return false

@@ -19,6 +19,8 @@ type Table struct {
 	index   *index.Table
 	migrate *migrate.Table
 	prepare *prepare.Table
+
+	plans schema.PerStore[storePlans]
 }
 
 // Init connects a zero Table to the other parts of its table. It calls none of them.
@@ -32,4 +34,5 @@ func (t *Table) Init(
 	t.index = x
 	t.migrate = m
 	t.prepare = p
+	t.plans.Init(s)
 }

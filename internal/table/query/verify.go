@@ -99,7 +99,7 @@ func (q *Selection) checkLeading(from source.Source, v *view, limit int, reverse
 		return nil
 	}
 	var mismatch error
-	r := queryRun{Selection: q, source: from, view: v, visit: func(m Match) bool {
+	r := queryRun{Selection: q, source: from, view: v, visit: func(m *Match) bool {
 		if errors.Is(m.Err, schema.ErrIndexMismatch) {
 			mismatch = m.Err
 		}

@@ -25,10 +25,8 @@ type view struct {
 	offset int
 	// only, if set, is the one stored key that the range can have. A get is much cheaper than a scan.
 	only []byte
-	// reads and memory are nil unless the replica is local. The view's bounds, and each chunk until the next, are then
-	// in reused memory.
-	reads  *source.LocalReads
-	memory *queryMemory
+	// memory is nil unless the replica is local. It has the view's bounds.
+	memory *boundMemory
 	// unindexed has the entries that unindexed rows would have in the range, in the order of the query.
 	unindexed []model.Item
 	// duplicates has an error for each value of a unique index that an unindexed row shares with another row.
@@ -53,8 +51,8 @@ func (v *view) firstUnreadable() error {
 
 // setOnly limits the stored keys to the one for an index value. REQUIRES: v.layout.OneKeyPerValue.
 func (v *view) setOnly(value string) {
-	encoded := append(v.memory.forBound(len(value)), value...)
-	key := v.layout.AppendValuePrefix(v.memory.forBound(len(v.layout.Entries())+len(value)), encoded)
+	encoded := append(v.memory.take(len(value)), value...)
+	key := v.layout.AppendValuePrefix(v.memory.take(len(v.layout.Entries())+len(value)), encoded)
 	if len(key) <= kvlimit.MaxKeyBytes { // A get would refuse a longer key.
 		v.only = key
 	}

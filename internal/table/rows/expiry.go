@@ -2,7 +2,6 @@ package rows
 
 import (
 	"errors"
-	"slices"
 	"strconv"
 	"time"
 
@@ -73,18 +72,36 @@ func (t *Table) DeadlinesOf(rows []model.Item, getAll func(keys [][]byte) ([]mod
 // HasPassed reports whether a row with this deadline, which may be zero, has expired.
 func HasPassed(deadline, now time.Time) bool { return !deadline.IsZero() && !now.Before(deadline) }
 
+// HavePassed is HasPassed for each deadline.
+func HavePassed(deadlines []time.Time, now time.Time) []bool {
+	passed := make([]bool, len(deadlines))
+	for i, deadline := range deadlines {
+		passed[i] = HasPassed(deadline, now)
+	}
+	return passed
+}
+
+// AnyLeased reports whether one of the rows has a lease, without which it has no deadline.
+func AnyLeased(rows []model.Item) bool {
+	for i := range rows {
+		if rows[i].Lease != 0 {
+			return true
+		}
+	}
+	return false
+}
+
 // ExpiredAmong reports for each row whether its deadline has passed.
 func (t *Table) ExpiredAmong(from source.Source, rows []model.Item) ([]bool, error) {
-	expired := make([]bool, len(rows))
-	if !slices.ContainsFunc(rows, func(row model.Item) bool { return row.Lease != 0 }) {
-		return expired, nil
+	if !AnyLeased(rows) {
+		return make([]bool, len(rows)), nil
 	}
 	// A deadline changes only with its row, so a transaction need not track it.
 	deadlines, err := t.DeadlinesOf(rows, from.Untracked().GetAll)
-	for i, deadline := range deadlines {
-		expired[i] = HasPassed(deadline, from.Now())
+	if err != nil {
+		return make([]bool, len(rows)), err
 	}
-	return expired, err
+	return HavePassed(deadlines, from.Now()), nil
 }
 
 // IsExpired reports whether the deadline of the row with this key and lease has passed.

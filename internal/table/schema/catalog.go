@@ -67,17 +67,15 @@ func (t *Table) ReadAnyCatalog(from source.Source) (tablecatalog.Catalog, error)
 
 func (t *Table) fetchCatalog(from source.Source) (tablecatalog.Catalog, error) {
 	t.prefetchLastRecord(from)
-	reads := source.OpenReads(from)
-	defer reads.Release()
-	items, err := reads.Get(from, t.CatalogKey)
-	if len(items) == 0 {
+	item, found, err := from.Get(t.CatalogKey)
+	if !found {
 		return tablecatalog.Catalog{}, err
 	}
 	parsed := t.parsedFor(source.MayBeStale(from))
-	if last := parsed.Load(); last != nil && bytes.Equal(last.data, items[0].Value) {
+	if last := parsed.Load(); last != nil && bytes.Equal(last.data, item.Value) {
 		return last.catalog, nil
 	}
-	data := bytes.Clone(items[0].Value)
+	data := bytes.Clone(item.Value)
 	c, err := tablecatalog.Parse(data)
 	if err != nil {
 		return c, fmt.Errorf("table %s: key %s is %w: %w", t.Name, t.CatalogKey, ErrBadCatalog, err)

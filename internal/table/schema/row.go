@@ -48,6 +48,7 @@ func (t *Table) Encode(storeKey []byte, value any) ([]byte, error) {
 
 // Decoded is as much of a row as could be decoded. Err concerns only this row.
 type Decoded struct {
+	// Key is a K, or in a query also a pointer to one. Value is a pointer to a V.
 	Key, Value any
 	Revision   model.Revision
 	// Unknown is set if the row may have fields that V lacks.
@@ -56,17 +57,12 @@ type Decoded struct {
 }
 
 // Decode decodes a stored row.
-func (t *Table) Decode(item model.Item) (row Decoded) {
-	t.DecodeInto(&row, t.NewValue(), &item)
-	return row
-}
-
-// DecodeInto is Decode with a zero result, and a pointer to a zero V.
-func (t *Table) DecodeInto(row *Decoded, value any, item *model.Item) {
-	row.Revision = item.ModRevision
+func (t *Table) Decode(item model.Item) Decoded {
+	row := Decoded{Revision: item.ModRevision}
 	if row.Key, row.Err = t.DecodeKey(item.Key); row.Err == nil {
-		row.Value, row.Unknown, row.Err = t.decodeValueInto(value, item.Key, item.Value)
+		row.Value, row.Unknown, row.Err = t.DecodeValue(item.Key, item.Value)
 	}
+	return row
 }
 
 // DecodeKey returns the key of a row, as a K.
@@ -78,13 +74,22 @@ func (t *Table) DecodeKey(storeKey []byte) (any, error) {
 	return key, nil
 }
 
-// DecodeValue returns the value of a row, and whether the row may have fields that V lacks.
-func (t *Table) DecodeValue(storeKey, data []byte) (value any, unknown bool, err error) {
-	return t.decodeValueInto(t.NewValue(), storeKey, data)
+// DecodeKeyInto is DecodeKey with ParseKeyInto.
+func (t *Table) DecodeKeyInto(pointer any, storeKey []byte) (any, error) {
+	key, err := t.ParseKeyInto(pointer, t.RowKey(storeKey))
+	if err != nil {
+		return t.DecodeKey(storeKey)
+	}
+	return key, nil
 }
 
-// decodeValueInto is DecodeValue with a pointer to a zero V.
-func (t *Table) decodeValueInto(value any, storeKey, data []byte) (_ any, unknown bool, err error) {
+// DecodeValue returns the value of a row, and whether the row may have fields that V lacks.
+func (t *Table) DecodeValue(storeKey, data []byte) (value any, unknown bool, err error) {
+	return t.DecodeValueInto(t.NewValue(), storeKey, data)
+}
+
+// DecodeValueInto is DecodeValue with a pointer to a zero V.
+func (t *Table) DecodeValueInto(value any, storeKey, data []byte) (_ any, unknown bool, err error) {
 	if unknown, err = t.Codec.Unmarshal(data, value); err != nil {
 		return nil, false, t.decodeError(storeKey, err)
 	}

@@ -58,7 +58,12 @@ func (p *PerStore[S]) Of(db model.DB) *S { return p.current.of(db) }
 // At returns the state that a source may use and change.
 func (p *PerStore[S]) At(from source.Source) *S {
 	_, db := from.Store()
-	if source.MayBeStale(from) {
+	return p.In(db, source.MayBeStale(from))
+}
+
+// In returns the state of a store for stale reads, or for the others.
+func (p *PerStore[S]) In(db model.DB, stale bool) *S {
+	if stale {
 		return p.stale.of(db)
 	}
 	return p.current.of(db)

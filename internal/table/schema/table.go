@@ -29,6 +29,8 @@ type Declaration struct {
 	Recycle func(value any) any
 	// ParseKey returns the K of an encoded key.
 	ParseKey func(rowKey []byte) (any, error)
+	// ParseKeyInto is ParseKey for a pointer to a K. It reuses its first argument if that is one.
+	ParseKeyInto func(pointer any, rowKey []byte) (any, error)
 	// Localize applies table.Options.Location to a value, which may be nil, and returns it. Index functions must not
 	// see the result, or programs in different zones would disagree on a row's entries.
 	Localize func(value any) any

@@ -10,5 +10,5 @@
 // remembered for other reads.
 //
 // [InBatches] runs long work as a series of transactions. [ReadPlan], [ScanAhead] and [ListRows] save a client round
-// trips, and [LocalReads] saves an embedded store allocations. None of the four changes a result.
+// trips, and [Lend] saves an embedded store calls and allocations. None of the four changes a result.
 package source

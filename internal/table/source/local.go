@@ -1,113 +1,157 @@
 package source
 
 import (
-	"context"
-	"errors"
+	"bytes"
 	"iter"
+	"math"
+	"slices"
 	"sync"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/limits/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
-// A query reads in three ways: one key, the pages of a range, and the rows for some entries. On a replica in this
-// process, collecting their results as garbage would cost more than the reads. So those go into reused memory.
-// Each read ends before the query looks at its result, so the program's code never runs while the store waits.
+// A replica in this process lends a view, from which one call of the store can make several reads that depend on each
+// other. Their items are copied into reused memory, and looked at afterwards. So the program's code never runs while
+// the store waits.
 
-// LocalReads makes the reads of a query from a replica in this process. If it is nil, its methods read from the
-// source as usual, and their results belong to the caller.
-type LocalReads struct {
-	from Source
-	// selected has the last result of Get or Range, and rows that of GetLeading.
-	selected, rows txscope.Read
-	key            [1][]byte
-	// Memory is the caller's. It is reused along with the reads, so the caller must leave no reference in it.
-	Memory any
+// IsLocal reports whether a source is likely to lend a view. One with writes to show or reads to track never does.
+func IsLocal(from Source) bool {
+	_, db := from.Store()
+	return txscope.IsLocal(db) && WritableTx(from) == nil
 }
 
-var idleReads = sync.Pool{New: func() any { return new(LocalReads) }}
-
-// OpenReads returns nil unless a source is local and has no writes to show or reads to track.
-func OpenReads(from Source) *LocalReads {
-	if _, db := from.Store(); WritableTx(from) != nil || !txscope.IsLocal(db) {
-		return nil
-	}
-	l := idleReads.Get().(*LocalReads)
-	l.from = from
-	return l
-}
-
-// Release ends the use of l and of all its results.
-func (l *LocalReads) Release() {
-	if l == nil {
-		return
-	}
-	l.from = nil
-	l.selected.Reset()
-	l.rows.Reset()
-	idleReads.Put(l)
-}
-
-// read reads at the source's revision.
-func (l *LocalReads) read(r *txscope.Read) error {
-	s, ok := l.from.(*Snapshot)
+// Lend serves a loan at the revision of a source, or fails with txscope.ErrNoView. REQUIRES: IsLocal held for it.
+func Lend(from Source, loan *txscope.Loan) error {
+	s, ok := from.(*Snapshot)
 	switch {
 	case !ok:
-		return l.from.Untracked().(untrackedTx).reader().ReadInto(r)
+		return from.Untracked().(untrackedTx).reader().Lend(loan)
 	case s.isEmpty():
-		r.SetEmpty()
-		return nil
+		return txscope.ErrNoView
 	}
-	err := r.From(s.ctx, s.db, s.readPoint())
+	err := txscope.Lend(s.ctx, s.db, loan, s.readPoint())
 	if err == nil {
-		s.pin(r.Result.Revision)
+		s.pin(loan.Result.Revision)
 	}
 	return err
 }
 
-// Get returns the item of a key, or no item. It is valid until the next Get or Range.
-func (l *LocalReads) Get(from Source, key []byte) ([]model.Item, error) {
-	if l == nil {
-		item, found, err := from.Get(key)
-		if !found {
-			return nil, err
+// Copies has the result of a read from a view, in memory that its next read reuses. The zero value is ready for use.
+type Copies struct {
+	Items []model.Item
+
+	data []byte
+	// A read ends once it has as many items or bytes as it wants.
+	wantedItems, wantedBytes int
+	// add is copyItem, which would otherwise be allocated for each read.
+	add func(*model.Item) bool
+}
+
+// maxKeptBytes limits the memory that idle Copies have for keys and values.
+const maxKeptBytes = 2 * PageBytes
+
+// Reset drops the items.
+func (c *Copies) Reset() {
+	if cap(c.data) > maxKeptBytes {
+		*c = Copies{}
+	}
+	c.Items = c.Items[:0]
+	c.data = c.data[:0]
+}
+
+func (c *Copies) begin(items, bytes int) {
+	c.Reset()
+	c.wantedItems = items
+	c.wantedBytes = bytes
+	if c.add == nil {
+		c.add = c.copyItem
+	}
+}
+
+func (c *Copies) copyItem(item *model.Item) (more bool) {
+	c.Items = append(c.Items, *item)
+	if item.Key != nil {
+		start := len(c.data)
+		c.data = append(append(c.data, item.Key...), item.Value...) // If it grows, earlier items keep their memory.
+		split, end := start+len(item.Key), len(c.data)
+		copied := &c.Items[len(c.Items)-1]
+		copied.Key = c.data[start:split:split]
+		copied.Value = c.data[split:end:end]
+	}
+	c.wantedItems--
+	c.wantedBytes -= kvlimit.ItemOverheadBytes + len(item.Key) + len(item.Value)
+	return c.wantsMore()
+}
+
+func (c *Copies) wantsMore() bool { return c.wantedItems > 0 && c.wantedBytes > 0 }
+
+// ReadRange reads the first page of the loan's Range, and describes it in the loan's Result. More is set if keys may
+// follow.
+func (c *Copies) ReadRange(v txscope.View, loan *txscope.Loan) error {
+	opts := &loan.Range
+	opts.MaxBytes = PageBytes
+	c.begin(opts.Limit, PageBytes)
+	if opts.Limit == 0 {
+		c.wantedItems = math.MaxInt
+	}
+	err := v.Range(opts.From, opts.To, opts.Reverse, c.add)
+	loan.Result.Count = len(c.Items)
+	loan.Result.More = !c.wantsMore()
+	return err
+}
+
+// ReadKeys reads the first keys: at least one, and none after maxBytes. The item of a missing key is zero.
+func (c *Copies) ReadKeys(v txscope.View, keys [][]byte, maxBytes int) error {
+	c.begin(len(keys), maxBytes)
+	return v.GetEach(keys, c.add)
+}
+
+// After returns the part of a range that follows one of its keys.
+func After(opts model.RangeOptions, key []byte) model.RangeOptions {
+	if opts.Reverse {
+		opts.To = bytes.Clone(key)
+	} else {
+		opts.From = Successor(key)
+	}
+	return opts
+}
+
+// pageReader is the borrower of ScanReused.
+type pageReader struct {
+	loan txscope.Loan
+	page Copies
+}
+
+var idlePageReaders = sync.Pool{New: func() any { return new(pageReader) }}
+
+// ReadView implements txscope.Borrower.
+func (p *pageReader) ReadView(v txscope.View) error { return p.page.ReadRange(v, &p.loan) }
+
+// ScanReused is from.Scan for the keys in [first, end). A chunk is valid only until the next.
+func ScanReused(from Source, first, end []byte) iter.Seq2[[]model.Item, error] {
+	return func(yield func([]model.Item, error) bool) {
+		p := idlePageReaders.Get().(*pageReader)
+		defer idlePageReaders.Put(p)
+		defer p.page.Reset()
+		left := model.RangeOptions{From: first, To: end}
+		for IsLocal(from) {
+			p.loan = txscope.Loan{Borrower: p, Range: left}
+			err := Lend(from, &p.loan)
+			if err == txscope.ErrNoView {
+				break
+			}
+			if err != nil {
+				yield(nil, err)
+				return
+			}
+			items := slices.Clip(p.page.Items)
+			if !yield(items, nil) || !p.loan.Result.More {
+				return
+			}
+			left = After(left, items[len(items)-1].Key)
 		}
-		return []model.Item{item}, nil
+		from.Scan(left)(yield)
 	}
-	l.key[0] = key
-	l.selected.Keys = l.key[:]
-	if err := l.read(&l.selected); err != nil || l.selected.Result.Items[0].Key == nil {
-		return nil, err
-	}
-	return l.selected.Result.Items, nil
-}
-
-// Range implements paging.Store. A page is valid until the next Get or Range.
-func (l *LocalReads) Range(_ context.Context, opts model.RangeOptions) (model.RangeResult, error) {
-	l.selected.Keys = nil
-	l.selected.Range = opts
-	err := l.read(&l.selected)
-	return l.selected.Result, err
-}
-
-// Scan is from.Scan. A chunk is valid until the next chunk, Get or Range.
-func (l *LocalReads) Scan(from Source, opts model.RangeOptions) iter.Seq2[[]model.Item, error] {
-	if l == nil {
-		return from.Scan(opts)
-	}
-	ctx, _ := from.Store()
-	return scanPages(ctx, l, opts)
-}
-
-// GetLeading is the function of that name. The items are valid until its next call.
-func (l *LocalReads) GetLeading(from Source, keys [][]byte) ([]model.Item, error) {
-	if _, db := from.Store(); l == nil || !txscope.IsLocal(db) { // A handle may have lost its replica meanwhile.
-		return GetLeading(from, keys)
-	}
-	l.rows.Keys = keys
-	err := l.read(&l.rows)
-	if _, ok := from.(*Snapshot); ok && errors.Is(err, model.ErrCompacted) {
-		return GetLeading(from, keys) // It needs the revision only for rows that have changed since.
-	}
-	return l.rows.Result.Items, err
 }

@@ -214,14 +214,9 @@ func (s *Snapshot) getUpTo(keys [][]byte, maxBytes int) ([]model.Item, error) {
 
 // Scan implements Source.
 func (s *Snapshot) Scan(opts model.RangeOptions) iter.Seq2[[]model.Item, error] {
-	return scanPages(s.ctx, s, opts)
-}
-
-// scanPages reads a range page by page, and yields its items in chunks.
-func scanPages(ctx context.Context, store paging.Store, opts model.RangeOptions) iter.Seq2[[]model.Item, error] {
 	opts.MaxBytes = PageBytes
 	return func(yield func([]model.Item, error) bool) {
-		for page, err := range paging.Read(ctx, store, opts, uint64(opts.Limit)) {
+		for page, err := range paging.Read(s.ctx, s, opts, uint64(opts.Limit)) {
 			if err != nil {
 				yield(nil, err)
 				return

@@ -4,8 +4,10 @@ import (
 	"bytes"
 	"crypto/sha256"
 	"encoding/base64"
+	"encoding/hex"
 	"errors"
 	"fmt"
+	"strconv"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/limits/kvlimit"
 )
@@ -35,7 +37,12 @@ func (s Scope) Cursor(position []byte) string {
 }
 
 func (s Scope) header(position []byte) []byte {
-	digest := sha256.Sum256(fmt.Appendf(nil, "%x %x %x %x %t %x", s.Table, s.Index, s.From, s.To, s.Reverse, position))
+	text := make([]byte, 0, 4*UsualBytes)
+	for _, part := range [...]string{s.Table, s.Index, s.From, s.To} {
+		text = append(hex.AppendEncode(text, []byte(part)), ' ')
+	}
+	text = append(strconv.AppendBool(text, s.Reverse), ' ')
+	digest := sha256.Sum256(hex.AppendEncode(text, position))
 	return append([]byte{cursorFormat}, digest[:digestBytes]...)
 }
 

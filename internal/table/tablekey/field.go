@@ -179,11 +179,19 @@ func Cut(data []byte) (field, rest []byte) {
 	return field, rest
 }
 
+// fieldBytes returns the length of the first field in data, with its terminator if it has one.
+func fieldBytes(data []byte) int {
+	if i := bytes.IndexByte(data, terminator); i >= 0 {
+		return i + 1
+	}
+	return len(data)
+}
+
 // Split separates an index value of so many fields from the row key that follows it in an entry.
 func Split(entry []byte, fields int) (value, rowKey []byte) {
 	rowKey = entry
 	for range fields {
-		_, rowKey = Cut(rowKey)
+		rowKey = rowKey[fieldBytes(rowKey):]
 	}
 	return entry[:len(entry)-len(rowKey)], rowKey
 }

@@ -249,6 +249,16 @@ func (c *Shape) DecodeInto(key any, data []byte) error {
 // Parse is decode for code without type parameters.
 func (c Codec[T]) Parse(data []byte) (any, error) { return c.decode(data) }
 
+// ParseInto is Parse for a pointer to a T. It reuses its first argument if that is one.
+func (c Codec[T]) ParseInto(pointer any, data []byte) (_ any, err error) {
+	key, ok := pointer.(*T)
+	if !ok {
+		key = new(T)
+	}
+	*key, err = c.decode(data)
+	return key, err
+}
+
 // Names returns the names of a key's fields. That of a nested field is its path only if another has the same name, so
 // that renaming the outer field hides no change of order.
 func (c *Shape) Names() []string {

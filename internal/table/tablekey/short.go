@@ -17,7 +17,9 @@ const (
 
 // AppendShort appends the short form of encoded fields.
 func AppendShort(out, fields []byte) []byte {
-	for field := range bytes.SplitAfterSeq(fields, []byte{terminator}) {
+	for len(fields) > 0 {
+		field := fields[:fieldBytes(fields)]
+		fields = fields[len(field):]
 		rest, padded := bytes.CutPrefix(field, []byte(padding))
 		if padded {
 			count := min(len(rest)-len(bytes.TrimLeft(rest, "0")), maxZeros)
@@ -41,7 +43,9 @@ func letterFor(count int, rest []byte) byte {
 
 // AppendLong is the inverse of AppendShort. It copies a field that is not in the short form.
 func AppendLong(out, fields []byte) []byte {
-	for field := range bytes.SplitAfterSeq(fields, []byte{terminator}) {
+	for len(fields) > 0 {
+		field := fields[:fieldBytes(fields)]
+		fields = fields[len(field):]
 		if count, ok := zerosOf(field); ok {
 			out = append(append(out, padding...), zeros[:count]...)
 			field = field[len(padding)+1:]
@@ -53,10 +57,11 @@ func AppendLong(out, fields []byte) []byte {
 
 // zerosOf returns the count in a short field, if it has one.
 func zerosOf(field []byte) (count int, ok bool) {
-	rest, padded := bytes.CutPrefix(field, []byte(padding))
-	switch {
-	case !padded || len(rest) == 0:
+	if len(field) <= len(padding) || string(field[:len(padding)]) != padding {
 		return 0, false
+	}
+	rest := field[len(padding):]
+	switch {
 	case 'a' <= rest[0] && rest[0] <= 'z':
 		return int('z' - rest[0]), true
 	case 'A' <= rest[0] && rest[0] <= 'Z':
