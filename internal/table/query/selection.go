@@ -75,11 +75,13 @@ func To[S any](q *Selection, high S) *Selection {
 }
 
 // Where selects the entries with an index value.
-func Where[I any](all *Selection, value I) *Selection { return all.where(&value) }
+func Where[I any](all *Selection, value I) *Selection {
+	from := append(make([]byte, 0, tablekey.UsualBytes), lowest...)
+	return all.where(tablekey.Codec[I]{Shape: all.index.Keys}.Append(from, value))
+}
 
-// where selects the entries with the index value at pointer.
-func (q *Selection) where(pointer any) *Selection {
-	from, err := q.index.Keys.AppendTo(append(make([]byte, 0, tablekey.UsualBytes), lowest...), pointer)
+// where selects the entries with the index value whose first position is from, unless err reports an invalid one.
+func (q *Selection) where(from []byte, err error) *Selection {
 	to := append(make([]byte, 0, tablekey.UsualBytes), from...)
 	if err == nil {
 		to[len(to)-1]++ // This is model.PrefixEnd, since the value ends with a terminator.

@@ -79,27 +79,31 @@ func appendString[S string | []byte](out []byte, s S, escaped bool) []byte {
 	if !escaped {
 		return append(out, s...)
 	}
+	start := 0
 	for i := range len(s) {
 		if s[i] <= escape {
-			out = append(out, escape, s[i]+escapeOffset)
-		} else {
-			out = append(out, s[i])
+			out = append(append(out, s[start:i]...), escape, s[i]+escapeOffset)
+			start = i + 1
 		}
 	}
-	return out
+	return append(out, s[start:]...)
 }
 
 func appendInt(out []byte, v reflect.Value) []byte {
-	var n uint64
-	negative := v.CanInt() && v.Int() < 0
-	switch {
-	case negative:
-		n = negativeBase + uint64(v.Int())
-	case v.CanInt():
-		n = uint64(v.Int())
-	default:
-		n = v.Uint()
+	if v.CanInt() {
+		return appendSigned(out, v.Int())
 	}
+	return appendDigits(out, v.Uint(), false)
+}
+
+func appendSigned(out []byte, n int64) []byte {
+	if n < 0 {
+		return appendDigits(out, negativeBase+uint64(n), true)
+	}
+	return appendDigits(out, uint64(n), false)
+}
+
+func appendDigits(out []byte, n uint64, negative bool) []byte {
 	digits := [intWidth]byte([]byte("00000000000000000000"))
 	for i := intWidth - 1; n > 0; i-- {
 		digits[i], n = '0'+byte(n%10), n/10

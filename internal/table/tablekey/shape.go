@@ -119,8 +119,33 @@ func (c Codec[T]) Encode(prefix string, key T) ([]byte, error) {
 	if s, ok := any(key).(string); ok && c.Shape.open {
 		return append(append(make([]byte, 0, len(prefix)+len(s)), prefix...), s...), nil
 	}
-	escaping := key // The copy keeps a string key off the heap.
-	return c.Shape.AppendTo(append(make([]byte, 0, len(prefix)+32*len(c.Shape.fields)), prefix...), &escaping)
+	return c.Append(append(make([]byte, 0, len(prefix)+32*len(c.Shape.fields)), prefix...), key)
+}
+
+// Append appends the encoding of key. The most common types need neither reflection nor an allocation.
+func (c Codec[T]) Append(out []byte, key T) ([]byte, error) {
+	terminated := !c.Shape.open
+	switch scalar := any(key).(type) {
+	case string:
+		out = appendString(out, scalar, terminated)
+	case int64:
+		out = appendSigned(out, scalar)
+	case int:
+		out = appendSigned(out, int64(scalar))
+	default:
+		escaping := key // The copy keeps the others off the heap.
+		return c.Shape.AppendTo(out, &escaping)
+	}
+	if terminated {
+		out = append(out, terminator)
+	}
+	return out, nil
+}
+
+// HasEncoding reports whether key has this encoding.
+func (c Codec[T]) HasEncoding(key T, data []byte) bool {
+	encoded, err := c.Append(make([]byte, 0, UsualBytes), key)
+	return err == nil && bytes.Equal(encoded, data)
 }
 
 // UsualBytes is the size of the buffers on the stack into which keys are encoded.
@@ -197,23 +222,29 @@ func (c Codec[T]) decode(data []byte) (T, error) {
 	return escaping, nil
 }
 
-// setNatural decodes the usual row key, an integer from 0 to 10^19-1. It reports false for any other key or type.
-func setNatural(v reflect.Value, data []byte) bool {
-	const digits = 20
-	if len(data) != digits || data[0] != '0' {
-		return false
+// parseNatural decodes the usual row key, an integer from 0 to 10^19-1. It reports false for any other key.
+func parseNatural(data []byte) (n uint64, ok bool) {
+	if len(data) != intWidth || data[0] != '0' {
+		return 0, false
 	}
-	for len(data) > 8 && string(data[:8]) == "00000000" {
-		data = data[8:]
+	for len(data) > 4 && string(data[:4]) == "0000" {
+		data = data[4:]
 	}
-	var n uint64
 	for _, c := range data {
 		if c < '0' || c > '9' {
-			return false
+			return 0, false
 		}
 		n = n*10 + uint64(c-'0')
 	}
+	return n, true
+}
+
+// setNatural is parseNatural into v. It also reports false for a type that can't hold the key.
+func setNatural(v reflect.Value, data []byte) bool {
+	n, ok := parseNatural(data)
 	switch {
+	case !ok:
+		return false
 	case v.CanInt() && int64(n) >= 0 && !v.OverflowInt(int64(n)):
 		v.SetInt(int64(n))
 	case v.CanUint() && !v.OverflowUint(n):
@@ -224,8 +255,8 @@ func setNatural(v reflect.Value, data []byte) bool {
 	return true
 }
 
-// EncodesAs reports whether the value that key points to has this encoding.
-func (c *Shape) EncodesAs(key any, data []byte) bool {
+// encodesAs reports whether the value that key points to has this encoding.
+func (c *Shape) encodesAs(key any, data []byte) bool {
 	encoded, err := c.AppendTo(make([]byte, 0, UsualBytes), key)
 	return err == nil && bytes.Equal(encoded, data)
 }
@@ -240,7 +271,7 @@ func (c *Shape) DecodeInto(key any, data []byte) error {
 		}
 		setField(f.in(reflect.ValueOf(key).Elem()), f.class, text, c.Terminated(i))
 	}
-	if !c.EncodesAs(key, data) {
+	if !c.encodesAs(key, data) {
 		return errors.New("the key is not of type " + c.Type.String())
 	}
 	return nil
@@ -254,6 +285,12 @@ func (c Codec[T]) ParseInto(pointer any, data []byte) (_ any, err error) {
 	key, ok := pointer.(*T)
 	if !ok {
 		key = new(T)
+	}
+	if number, ok := any(key).(*int64); ok && c.Shape.open { // This saves each row reflection.
+		if n, ok := parseNatural(data); ok && int64(n) >= 0 {
+			*number = int64(n)
+			return key, nil
+		}
 	}
 	*key, err = c.decode(data)
 	return key, err
