@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"runtime/metrics"
+	"runtime"
 	"strconv"
 	"strings"
 	"time"
@@ -38,9 +38,9 @@ func readMeter(cluster Cluster, device string) meter {
 		m.flushes, m.flushesOK = f.Flushes(), true
 	}
 	m.device, m.deviceWritten, m.deviceOK = deviceFigures(device)
-	samples := []metrics.Sample{{Name: "/gc/heap/allocs:objects"}, {Name: "/gc/heap/allocs:bytes"}}
-	metrics.Read(samples)
-	m.allocations, m.allocated = samples[0].Value.Uint64(), samples[1].Value.Uint64()
+	var stats runtime.MemStats
+	runtime.ReadMemStats(&stats) // Package metrics counts whole spans, and so misses a few allocations.
+	m.allocations, m.allocated = stats.Mallocs, stats.TotalAlloc
 	return m
 }
 
