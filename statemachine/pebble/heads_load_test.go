@@ -80,6 +80,9 @@ func TestLoadedHeadsAgreeWithTheModel(t *testing.T) {
 				require.NoError(t, err)
 				go func() { loaded <- e.loadHeads() }()
 			}
+			if step == c.loadAt+5 { // An early load must end before the heads overflow.
+				require.NoError(t, <-loaded)
+			}
 			writeBoth(t, r, seed, randomKey, e, model)
 			b, expected := e.Begin().(*batch), mustView(t, model, statemachine.Latest)
 			for range 8 {
@@ -97,7 +100,6 @@ func TestLoadedHeadsAgreeWithTheModel(t *testing.T) {
 			require.NoError(t, b.Commit(e.Applied()))
 			require.NoError(t, expected.Close())
 		}
-		require.NoError(t, <-loaded)
 		if c.growth > 0 {
 			require.True(t, e.scope.heads.loaded.Load(), "seed %d", seed)
 		}
