@@ -27,7 +27,8 @@ func (v *view) SkimEvents(
 	if from <= v.state.compacted {
 		return statemachine.ErrCompacted
 	}
-	w := eventWalk{view: v, wanted: wanted, fn: fn, rev: from}
+	w := eventWalk{view: v, wanted: wanted, fn: fn, rev: from, points: pointReader{engine: v.engine, scope: v.scope}}
+	defer func() { _ = w.points.close() }() // Its reads have returned their errors.
 	for !w.ended && w.rev <= v.revision {
 		var err error
 		if folded, _ := v.engine.held.extent(); w.rev <= folded.revision {
@@ -56,6 +57,8 @@ type eventWalk struct {
 	sub   uint32
 	ended bool
 	log   logReader
+	// points is not that of the view, because fn may call Get while it uses an event.
+	points pointReader
 }
 
 func (w *eventWalk) hasVisited(rev statemachine.Revision, sub uint32) bool {
@@ -125,7 +128,7 @@ func (w *eventWalk) block(iter *pebble.Iterator, last statemachine.Revision) (mo
 
 // version returns the version that a change in a block has written. The cache has it if it is still the key's latest.
 func (w *eventWalk) version(c change) (statemachine.Event, error) {
-	p, cache := &w.view.points, w.view.engine.store.cache
+	p, cache := &w.points, w.view.engine.store.cache
 	if found := cache.get(cache.keyOf(p.scope, c.key), c.rev, &p.copied); found.whole && found.Item.Mod == c.rev {
 		found.Sub = c.sub
 		return found.Event, nil

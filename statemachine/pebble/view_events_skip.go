@@ -9,8 +9,8 @@ import (
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 
-// SkipEvents gives up on a range with more than maxSkipKeys keys, or if Pebble has passed more than maxSkipSteps
-// records. That is about the work of visiting a few thousand changes.
+// SkipEvents gives up on a range with more than maxSkipKeys keys. It also reports failure once it has passed more than
+// maxSkipSteps records, such as Pebble's tombstones, so that its caller does not repeat that.
 const maxSkipKeys, maxSkipSteps = 64, 4096
 
 // SkipEvents returns the first revision from since on that has changed a key in [from, to), or else the one after the

@@ -26,6 +26,8 @@ func TestEventsSearchPebbleOnlyForReplacedVersions(t *testing.T) {
 	before, rev := s.health.searches.Load(), 0
 	require.NoError(t, v.Events(1, func(ev statemachine.Event) bool {
 		rev++
+		_, _, err := v.Get(numberedKey((rev + 1) % keys)) // It must leave the event as it is.
+		require.NoError(t, err)
 		require.Equal(t, numberedKey(rev%keys), ev.Item.Key)
 		require.Equal(t, fmt.Sprintf("%-8d", rev), string(ev.Item.Value))
 		return true
