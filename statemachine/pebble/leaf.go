@@ -191,7 +191,7 @@ func (l *leaf) rewrite(horizon statemachine.Revision, spare bool) []*leaf {
 	from := l.from
 	for i := range parts {
 		end := len(slots) / (len(parts) - i)
-		p := &leaf{keyRange: keyRange{from, l.to}, forgotten: forgotten, steps: steps / len(parts)}
+		p := &leaf{keyRange: keyRange{from, l.to}, forgotten: forgotten, steps: steps / len(parts), idle: l.idle}
 		if end < len(slots) {
 			p.to = append([]byte{}, l.at(slots[end]).key()...)
 		}

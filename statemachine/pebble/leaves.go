@@ -132,7 +132,7 @@ func (x *leafIndex) write(ev *statemachine.Event, scratch *[]byte) {
 	case l.fits(record):
 		l.set(record)
 		x.memory.charge(l, l.size())
-	case l.isCostly(), l.used.Load() && x.memory.fits(l.size()):
+	case (l.used.Load() || l.isCostly()) && x.memory.admits(l):
 		l.set(record)
 		x.replace(l, true)
 	default:
@@ -176,8 +176,8 @@ func (x *leafIndex) settle(parts []*leaf) {
 	for _, p := range parts {
 		p.used.Store(true)
 	}
-	if len(parts) > 1 {
-		return // Each is over half full.
+	if len(parts) != 1 {
+		return // Several are each half full.
 	}
 	l := parts[0]
 	for previous := x.before(l.from); previous != nil && previous.mayJoin(l); previous = x.before(l.from) {

@@ -81,10 +81,10 @@ func (x *leafIndex) finish(claimed, loaded *leaf) {
 		slices.Reverse(parts)
 	}
 	for i, p := range parts {
-		// The first part is where a queue has its deletes. Without it, each read would be slow while memory is tight.
-		if !x.memory.fits(p.size()) && (i > 0 || !p.isCostly()) {
+		if !x.memory.admits(p) {
 			notify(x.memory.tight)
-			return
+			parts = parts[:i] // The first parts are where a queue has its deletes.
+			break
 		}
 		x.add(p)
 	}
@@ -148,11 +148,17 @@ func (r *rangeRead) load(part keyRange, claimed *leaf) (_ keyRange, err error) {
 	if isAbsentName {
 		r.engine.searchedInVain(r.scope)
 	}
-	if l.steps >= costlySteps*(l.keys+1) || (!r.long && !isAbsentName) {
-		kept = &l.leaf
-		if l.lastForgotten != 0 {
-			l.forgotten = forgotten{{l.keyRange, l.lastForgotten}}
-		}
+	switch memory := r.leaves.memory; {
+	case l.steps >= costlySteps*(l.keys+1):
+	case r.long, isAbsentName:
+		return l.keyRange, nil
+	case !memory.fits(int64(len(l.data))):
+		notify(memory.tight)
+		return l.keyRange, nil
+	}
+	kept = &l.leaf
+	if l.lastForgotten != 0 {
+		l.forgotten = forgotten{{l.keyRange, l.lastForgotten}}
 	}
 	return l.keyRange, nil
 }

@@ -15,6 +15,15 @@ type leafMemory struct {
 
 func (m *leafMemory) fits(bytes int64) bool { return m.used.Load()+bytes <= m.limit.Load() }
 
+// admits reports whether a leaf may be added or rewritten. A costly one may exceed the limit until the next eviction,
+// because without it each read of its range would be slow.
+func (m *leafMemory) admits(l *leaf) bool {
+	if l.isCostly() {
+		return m.used.Load() < 2*m.limit.Load()
+	}
+	return m.fits(l.size())
+}
+
 func (m *leafMemory) isTight() bool { return !m.fits(m.limit.Load() / 8) }
 
 // charge sets what a leaf counts as. REQUIRES: the lock of its index.
