@@ -67,7 +67,7 @@ var idleRuns = sync.Pool{New: func() any { return new(localRun) }}
 
 // release ends the use of the run and of all its matches.
 func (l *localRun) release() {
-	if l.run.row.value != nil && l.run.table.schema.Codec.KeepsNoAddress() {
+	if l.run.reusesValue {
 		l.row = rowMemory{l.run.row.key, l.run.table.schema.Recycle(l.run.row.value)}
 	}
 	l.localState = localState{}

@@ -30,35 +30,50 @@ func (q *Selection) Page(
 	if size < 1 {
 		return "", nil, q.table.schema.Invalid("page size", fmt.Errorf("expected at least 1, found %d", size))
 	}
-	var rows int
-	var last []byte
-	var failures []error
-	var gauge paging.Gauge
-	var tooLarge error
-	err := q.Run(q.Snapshot(ctx, db), min(size, kvlimit.MaxLimit-1)+1, func(m *Match) bool {
-		switch {
-		case m.position == nil: // It follows the last row, so it needs no cursor.
-			failures = append(failures, m.Err)
-		case rows+len(failures) == size:
-			next = q.scope().Cursor(last)
-			return false
-		case m.Err != nil:
-			failures = append(failures, m.Err)
-		default:
-			add(m)
-			rows++
-		}
-		if rows+len(failures) < size { // A complete page needs no more memory.
-			tooLarge = gauge.Add(1, m.size)
-		} else {
-			last = bytes.Clone(m.position)
-		}
-		return tooLarge == nil
-	})
-	if err := cmp.Or(err, tooLarge); err != nil {
+	p := pager{size: size, add: add}
+	err := q.Run(q.Snapshot(ctx, db), min(size, kvlimit.MaxLimit-1)+1, p.visit)
+	if err := cmp.Or(err, p.tooLarge); err != nil {
 		return "", nil, err
 	}
-	return next, errors.Join(failures...), nil
+	if p.more {
+		next = q.scope().Cursor(p.last)
+	}
+	return next, errors.Join(p.failures...), nil
+}
+
+// pager collects a page.
+type pager struct {
+	size int
+	add  func(*Match)
+
+	rows     int
+	failures []error
+	// last is the last position of a full page. more is set if a match follows it.
+	last     []byte
+	more     bool
+	gauge    paging.Gauge
+	tooLarge error
+}
+
+func (p *pager) visit(m *Match) (more bool) {
+	switch {
+	case m.position == nil: // It follows the last row, so it needs no cursor.
+		p.failures = append(p.failures, m.Err)
+	case p.rows+len(p.failures) == p.size:
+		p.more = true
+		return false
+	case m.Err != nil:
+		p.failures = append(p.failures, m.Err)
+	default:
+		p.add(m)
+		p.rows++
+	}
+	if p.rows+len(p.failures) < p.size { // A complete page needs no more memory.
+		p.tooLarge = p.gauge.Add(1, m.size)
+	} else {
+		p.last = bytes.Clone(m.position)
+	}
+	return p.tooLarge == nil
 }
 
 // Resume selects the rows after a cursor of Page. An empty cursor skips no rows.

@@ -88,6 +88,8 @@ type queryRun struct {
 	// match is the argument of visit, and row the memory to which it points.
 	match Match
 	row   rowMemory
+	// reusesValue is set once it is known that no method of the program keeps the address of a decoded value.
+	reusesValue bool
 }
 
 // rowMemory has the pointers into which the last row was decoded. They may be nil, or of another table's types.
@@ -258,7 +260,12 @@ func (r *queryRun) decode(d *schema.Decoded, row *model.Item) {
 		data = bytes.Clone(data)
 	}
 	r.row.key = d.Key
-	r.row.value = t.Recycle(r.row.value)
+	r.reusesValue = r.reusesValue || t.Codec.KeepsNoAddress()
+	if r.reusesValue {
+		r.row.value = t.Recycle(r.row.value)
+	} else {
+		r.row.value = t.NewValue()
+	}
 	d.Value, d.Unknown, d.Err = t.DecodeValueInto(r.row.value, row.Key, data)
 	if d.Unknown {
 		*d = t.CheckRenamed(t.StateAt(r.source), *row, *d)

@@ -59,7 +59,7 @@ func (t *Table) ReadAnyCatalog(from source.Source) (tablecatalog.Catalog, error)
 	}
 	c, err := t.fetchCatalog(from)
 	if s, ok := from.(*source.Snapshot); ok && err == nil {
-		s.Catalog = c
+		s.Catalog = new(c)
 		s.CatalogOf = t
 	}
 	return c, err
@@ -99,7 +99,10 @@ func (t *Table) prefetchLastRecord(from source.Source) {
 // and a transaction a copy for each written row.
 func (t *Table) cachedCatalog(from source.Source) (tablecatalog.Catalog, bool) {
 	if s, ok := from.(*source.Snapshot); ok {
-		return s.Catalog, s.CatalogOf == t
+		if s.CatalogOf != t {
+			return tablecatalog.Catalog{}, false
+		}
+		return *s.Catalog, true
 	}
 	s, ok := from.(source.InTx)
 	last := t.parsedFor(source.MayBeStale(from)).Load()

@@ -24,8 +24,8 @@ type Declaration struct {
 
 	// NewValue returns a pointer to a zero V.
 	NewValue func() any
-	// Recycle clears a decoded value for the next row. It returns a new one if the program's methods may have kept its
-	// address.
+	// Recycle clears a decoded value for the next row, or returns a new one if its argument is no pointer to a V.
+	// REQUIRES: Codec.KeepsNoAddress.
 	Recycle func(value any) any
 	// ParseKey returns the K of an encoded key.
 	ParseKey func(rowKey []byte) (any, error)

@@ -40,6 +40,7 @@ func Lend(from Source, loan *txscope.Loan) error {
 
 // Copies has the result of a read from a view, in memory that its next read reuses. The zero value is ready for use.
 type Copies struct {
+	// Items have only Key, Value, ModRevision and Lease.
 	Items []model.Item
 
 	data []byte
@@ -71,7 +72,7 @@ func (c *Copies) begin(items, bytes int) {
 }
 
 func (c *Copies) copyItem(item *model.Item) (more bool) {
-	c.Items = append(c.Items, *item)
+	c.Items = append(c.Items, model.Item{})
 	if item.Key != nil {
 		start := len(c.data)
 		c.data = append(append(c.data, item.Key...), item.Value...) // If it grows, earlier items keep their memory.
@@ -79,6 +80,8 @@ func (c *Copies) copyItem(item *model.Item) (more bool) {
 		copied := &c.Items[len(c.Items)-1]
 		copied.Key = c.data[start:split:split]
 		copied.Value = c.data[split:end:end]
+		copied.ModRevision = item.ModRevision
+		copied.Lease = item.Lease
 	}
 	c.wantedItems--
 	c.wantedBytes -= kvlimit.ItemOverheadBytes + len(item.Key) + len(item.Value)
@@ -129,7 +132,8 @@ var idlePageReaders = sync.Pool{New: func() any { return new(pageReader) }}
 // ReadView implements txscope.Borrower.
 func (p *pageReader) ReadView(v txscope.View) error { return p.page.ReadRange(v, &p.loan) }
 
-// ScanReused is from.Scan for the keys in [first, end). A chunk is valid only until the next.
+// ScanReused is from.Scan for the keys in [first, end). A chunk is valid only until the next, and its
+// items may have only the fields of Copies.Items.
 func ScanReused(from Source, first, end []byte) iter.Seq2[[]model.Item, error] {
 	return func(yield func([]model.Item, error) bool) {
 		p := idlePageReaders.Get().(*pageReader)

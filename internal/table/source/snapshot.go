@@ -33,7 +33,7 @@ type Snapshot struct {
 	time      time.Time
 	restarted int
 	// Catalog is the one that the table CatalogOf has read at the revision. A restart forgets it.
-	Catalog   tablecatalog.Catalog
+	Catalog   *tablecatalog.Catalog
 	CatalogOf any
 	// prefetched has items of the revision, by key. That of a missing key is zero.
 	prefetched map[string]model.Item
