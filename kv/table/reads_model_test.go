@@ -199,7 +199,7 @@ func (r *readsRun) put() {
 
 // putAsOldProgram creates rows that lack their entries and the migration.
 func (r *readsRun) putAsOldProgram() {
-	old := table.New[int, oldPallet]("pallets").On(r.cluster.Store(0))
+	old := table.New[int, oldPallet]("pallets").BeforeMigration("fee").On(r.cluster.Store(0))
 	for range 2 {
 		key := r.random.IntN(palletKeys)
 		row := r.draw(key)
