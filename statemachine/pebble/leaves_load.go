@@ -132,6 +132,9 @@ func (r *rangeRead) load(part keyRange, claimed *leaf) (_ keyRange, err error) {
 	}
 	s := r.engine.scan(r.scope, part, r.Reverse)
 	s.bare = r.bare
+	if r.long {
+		s.most = maxHeldKeys // Each smaller part would cost a seek.
+	}
 	err = r.fill(l, s)
 	l.steps = s.steps()
 	r.steps += l.steps
