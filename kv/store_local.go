@@ -35,7 +35,14 @@ func (s *lender) Lend(ctx context.Context, loan *txscope.Loan, at GetOptions) (e
 	}
 	var c call
 	s.beginRead(ctx, &c, rpc.VerbRange)
-	defer s.end(&c, loan.Range.From, &err)
+	first := loan.Range.From
+	if first == nil {
+		first = loan.Key
+	}
+	defer s.end(&c, first, &err)
+	if s.sampling(&c) {
+		defer func() { s.sample(false, accessesOf(loan)...) }() // The keys of rows are known only afterwards.
+	}
 	if err := at.Level.Validate(); err != nil {
 		return err
 	}
@@ -48,9 +55,6 @@ func (s *lender) Lend(ctx context.Context, loan *txscope.Loan, at GetOptions) (e
 	if err != nil {
 		return err
 	}
-	if s.sampling(&c) {
-		s.sample(false, accessesOf(loan)...)
-	}
 	if m := s.maintainer.Load(); m != nil {
 		loan.Range.Revision = at.Revision
 		m.NotePage(&loan.Range, &loan.Result)
@@ -61,6 +65,9 @@ func (s *lender) Lend(ctx context.Context, loan *txscope.Loan, at GetOptions) (e
 func accessesOf(loan *txscope.Loan) (accesses []inspect.Access) {
 	if loan.Range.From != nil {
 		accesses = append(accesses, inspect.NewAccess(loan.Range.From, rpc.KeyRange, false))
+	}
+	if loan.Key != nil {
+		accesses = append(accesses, inspect.NewAccess(loan.Key, rpc.OneKey, false))
 	}
 	for _, key := range loan.Keys {
 		accesses = append(accesses, inspect.NewAccess(key, rpc.OneKey, false))

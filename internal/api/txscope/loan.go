@@ -33,9 +33,10 @@ type Loan struct {
 	Borrower Borrower
 	// FewKeys says that the borrower reads a few keys and no range. An engine's cache may then serve as the view.
 	FewKeys bool
-	// Range and Keys describe the borrower's reads, for the store's statistics and its automatic compaction. It may set
-	// them in ReadView.
+	// The borrower reads either Range or Key, and then Keys, which it may set in ReadView. These are for the store's
+	// statistics and its automatic compaction.
 	Range model.RangeOptions
+	Key   []byte
 	Keys  [][]byte
 	// Result has the Revision of the view. The borrower sets Count and More, as a read of Range would.
 	Result model.RangeResult

@@ -40,7 +40,7 @@ var idleViews = sync.Pool{New: func() any {
 }}
 
 // Lend serves a loan at a revision. It charges no memory, so it is not for a port's request. Errors as Range's.
-func Lend(m *Machine, loan *txscope.Loan, revision model.Revision) error {
+func Lend(m *Machine, loan *txscope.Loan, revision model.Revision) (err error) {
 	v := idleViews.Get().(*lentView)
 	defer v.release()
 	v.machine = m
@@ -58,13 +58,13 @@ func Lend(m *Machine, loan *txscope.Loan, revision model.Revision) error {
 		return err
 	}
 	defer m.open.RUnlock()
+	defer func() { err = errors.Join(err, view.Close()) }()
 	if view, ok := view.(bufferedView); ok {
 		view.UseBuffer(v.buffer[:0])
 	}
 	v.view = view
-	err = loan.Borrower.ReadView(v)
 	loan.Result.Revision = model.Revision(view.Revision())
-	return errors.Join(err, view.Close())
+	return loan.Borrower.ReadView(v)
 }
 
 // bufferedView is a view that copies items, and can do so without an allocation.

@@ -75,7 +75,9 @@ func (l *localRun) release() {
 	l.stored.Reset()
 	l.rows.Reset()
 	l.deadlines.Reset()
-	idleRuns.Put(l)
+	if cap(l.longKeys)+cap(l.rowKeys) <= source.PageBytes { // Otherwise an idle run would keep much memory.
+		idleRuns.Put(l)
+	}
 }
 
 // visitAll visits the selected rows, and reports whether the visitor wants more.
@@ -171,7 +173,7 @@ func (l *localRun) readStamp() (stamp, error) {
 // call makes one call of the store.
 func (l *localRun) call() error {
 	l.at.advance()
-	l.loan = txscope.Loan{Borrower: l}
+	l.loan = txscope.Loan{Borrower: l, Key: l.view.only}
 	if l.checksStamp {
 		l.loan.FewKeys = l.migrations == 0 && (l.plan == nil || l.view.only != nil)
 	}

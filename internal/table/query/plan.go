@@ -113,6 +113,9 @@ func (q *Selection) mayPlan(from source.Source, s stamp) bool {
 	if err != nil || c.Encoding.Codec == "" {
 		return false
 	}
+	if t.schema.ChecksEachRow(c) { // Each query has to learn that from the catalog of its own revision.
+		return false
+	}
 	if q.index != nil {
 		// Any other index may have unindexed rows. A comparison that is still running may yet find a mismatch.
 		r := c.Indexes[q.index.Name]

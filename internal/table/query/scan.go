@@ -46,13 +46,19 @@ func (v *view) beginScan(expected int) (s scanState) {
 	return s
 }
 
-// advance removes the keys that were taken from left. The next read is larger, since they have not been enough.
+// advance removes the keys that were taken from left.
 func (s *scanState) advance() {
-	if s.passed > 0 {
-		s.left = source.After(s.left, s.last)
-		s.left.Limit = min(2*s.left.Limit, kvlimit.MaxLimit)
-		s.passed = 0
+	if s.passed == 0 {
+		return
 	}
+	s.left = source.After(s.left, s.last)
+	if s.passed < s.left.Limit {
+		// The page was cut by its size. Compaction waits for the scan until a page has reached its limit.
+		s.left.Limit -= s.passed
+	} else {
+		s.left.Limit = min(2*s.left.Limit, kvlimit.MaxLimit) // The keys have not been enough.
+	}
+	s.passed = 0
 }
 
 // take returns the view's keys for the next stored ones, of which there is at least one. It modifies those.

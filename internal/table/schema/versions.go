@@ -133,6 +133,9 @@ func (t *Table) compareFields(c tablecatalog.Catalog) (d rowcodec.Difference) {
 	return d
 }
 
+// ChecksEachRow reports whether a catalog makes CheckRenamed look at rows.
+func (t *Table) ChecksEachRow(c tablecatalog.Catalog) bool { return t.hasRest() && t.changesRest(c) }
+
 // CheckRenamed takes the place of checkVersion for a user who may not read the catalog, and for the fields beyond the
 // recorded paths. It judges a decoded row by its content, as a stream does a job.
 func (t *Table) CheckRenamed(state *Store, item model.Item, row Decoded) Decoded {

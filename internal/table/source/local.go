@@ -58,6 +58,7 @@ func (c *Copies) Reset() {
 	if cap(c.data) > maxKeptBytes {
 		*c = Copies{}
 	}
+	clear(c.Items) // They may refer to memory that data has outgrown.
 	c.Items = c.Items[:0]
 	c.data = c.data[:0]
 }
