@@ -9,7 +9,7 @@ import (
 )
 
 const (
-	// A load ends after loadKeys live keys or loadBytes. The range is then a long scan.
+	// A load ends after loadKeys keys or loadBytes. The range is then a long scan.
 	loadKeys, loadBytes = 256, 256 << 10
 	// maxClaimBytes limits leafClaim.written.
 	maxClaimBytes = 1 << 20
@@ -97,7 +97,7 @@ type leafLoad struct {
 	record []byte
 	// lastForgotten is the revision of the newest delete that was left out.
 	lastForgotten statemachine.Revision
-	// keys and bytes count the live keys, and their size with that of the deletes in the leaf.
+	// keys counts the keys that are live, or may be for the reader. bytes is the size of the versions in the leaf.
 	keys, bytes int
 }
 
@@ -110,9 +110,6 @@ func (l *leafLoad) take(ev *statemachine.Event, horizon statemachine.Revision, b
 	if ev.Deleted && ev.Item.Mod <= horizon {
 		l.lastForgotten = max(l.lastForgotten, ev.Item.Mod)
 		return
-	}
-	if !ev.Deleted {
-		l.keys++
 	}
 	l.bytes += leafHeaderBytes + len(ev.Item.Key) + len(ev.Item.Value)
 	l.record = appendLeafRecord(l.record[:0], ev, bare)
@@ -135,7 +132,7 @@ func (r *rangeRead) load(part keyRange, claimed *leaf) (_ keyRange, err error) {
 	if r.long {
 		s.most = maxHeldKeys // Each smaller part would cost a seek.
 	}
-	err = r.fill(l, s)
+	err = r.fill(l, s, claimed != nil)
 	l.steps = s.steps()
 	r.steps += l.steps
 	r.loadedBytes += l.bytes
@@ -167,12 +164,15 @@ func (r *rangeRead) load(part keyRange, claimed *leaf) (_ keyRange, err error) {
 }
 
 // fill passes the versions of a scan to the caller and to a load. If it ends early, it shortens the load's range.
-func (r *rangeRead) fill(l *leafLoad, s *scan) error {
+func (r *rangeRead) fill(l *leafLoad, s *scan, mayKeep bool) error {
 	horizon := r.leaves.currentHorizon()
 	for {
 		ev, ok, err := s.next()
 		if err != nil || !ok {
 			return err
+		}
+		if !ev.Deleted || ev.Item.Mod > r.rev {
+			l.keys++
 		}
 		l.take(&ev, horizon, r.bare)
 		if err := r.passLoaded(&ev); err != nil {
@@ -180,7 +180,10 @@ func (r *rangeRead) fill(l *leafLoad, s *scan) error {
 		}
 		// If Pebble's iterator is ahead, it may have passed many deletes. The leaf must include those, or the next
 		// load would pass them again.
-		ends := r.stopped && (!s.ahead || s.steps() < costlySteps*(l.keys+1))
+		ends := r.stopped
+		if ends && mayKeep && s.ahead {
+			ends = s.steps() < costlySteps*(l.keys+1)
+		}
 		switch {
 		case !ends && !l.isFull():
 		case r.Reverse:

@@ -266,3 +266,23 @@ func TestOldVersionsCostARangeNothing(t *testing.T) {
 		require.Zero(t, c.steps)
 	})
 }
+
+func TestPagesFromBeforeALargeDeletePassEachKeyOnce(t *testing.T) {
+	whileHeldAndStored(t, func(t *testing.T, c *churn) {
+		const keys, page = 8000, 100
+		for _, e := range []statemachine.Engine{c.e, c.model} {
+			changeKeys(t, e, 0, keys, true)
+			changeKeys(t, e, 0, keys, false)
+		}
+		for _, readsLatest := range []bool{false, true} {
+			if readsLatest {
+				c.read(statemachine.RangeOptions{}, 1, 0)
+			}
+			c.steps = 0
+			for from := 0; from < keys; from += page {
+				c.read(statemachine.RangeOptions{From: numberedKey(from)}, page, 1)
+			}
+			require.Less(t, c.steps, 4*keys)
+		}
+	})
+}
