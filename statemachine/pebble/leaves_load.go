@@ -10,7 +10,7 @@ import (
 
 const (
 	// A load ends after loadKeys keys or loadBytes. The range is then a long scan.
-	loadKeys, loadBytes = 256, 256 << 10
+	loadKeys, loadBytes = 512, 256 << 10
 	// maxClaimBytes limits leafClaim.written.
 	maxClaimBytes = 1 << 20
 )
