@@ -26,8 +26,7 @@ func TestOnlyCallersReadsMakeTheBlockCacheGrow(t *testing.T) {
 	}
 	for name, read := range map[string]func(*testing.T, statemachine.View){"ranges": scanAll, "gets": getAll} {
 		t.Run(name, func(t *testing.T) {
-			opts := Options{FS: vfs.NewMem(), CacheBytes: small, CacheGrowthBytes: 96 << 20, MemTableBytes: 128 << 10,
-				NoCompactions: true}
+			opts := Options{FS: vfs.NewMem(), CacheBytes: small, MemTableBytes: 1 << 20, NoCompactions: true}
 			open := func() *Engine {
 				s, err := openStore("store", opts)
 				require.NoError(t, err)

@@ -48,31 +48,22 @@ func (c *cache) allowGrowth(bytes, ofHeads int64) {
 
 // blockReserve holds back most of Pebble's block cache until callers read. Snapshots, folds and the engine's own scans
 // can't bypass that cache, and would fill it with blocks that nobody needs.
-type blockReserve [2]struct {
-	// unread is how much callers have yet to read until this part is released.
+type blockReserve struct {
+	// unread is how much callers have yet to read until the reserve is released.
 	unread  atomic.Int64
 	release func() // idempotent
 }
 
-// hold reserves the allowance for memtables, which a few searches release, and the growth, which waits until callers
-// have read as much as the cache's first size.
+// hold reserves the allowance for memtables, which a few searches release.
 func (r *blockReserve) hold(cache *pebble.Cache, o Options) {
-	r[0].release = sync.OnceFunc(cache.Reserve(int(o.memTableAllowance())))
-	r[0].unread.Store(o.blockBytes() / 4)
-	r[1].release = sync.OnceFunc(cache.Reserve(int(o.blockGrowth())))
-	r[1].unread.Store(o.blockBytes() + o.memTableAllowance())
+	r.release = sync.OnceFunc(cache.Reserve(int(o.memTableAllowance())))
+	r.unread.Store(o.blockBytes() / 4)
 }
 
 // noteRead records about how many bytes a caller has read from Pebble in one search.
 func (r *blockReserve) noteRead(size int64) {
-	for i := range r {
-		part := &r[i]
-		if part.unread.Load() <= 0 {
-			continue
-		}
-		if part.unread.Add(-max(size, tableBlockBytes)) <= 0 {
-			part.release()
-		}
+	if r.unread.Load() > 0 && r.unread.Add(-max(size, tableBlockBytes)) <= 0 {
+		r.release()
 	}
 }
 
