@@ -309,6 +309,7 @@ func TestAuditLogRecordsAProgramsOwnAdministration(t *testing.T) {
 			c.Restart(i)
 		}
 		c.SetLeader(0)
+		time.Sleep(10 * time.Second) // Until a restarted member has connected, the leader knows its old format.
 		ctx, host, store := t.Context(), c.Host(0), c.Store(0)
 		for range 2 { // The second calls change nothing.
 			require.NoError(t, store.RaiseFormat(ctx, config.HighestFormat+1))
