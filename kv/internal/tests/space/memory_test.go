@@ -303,19 +303,21 @@ func TestStoresOnBothEnginesShareTheLimitOfTheProcess(t *testing.T) {
 			return 0
 		}
 		const used, allowed = "ledgerkv_memory_data_bytes", "ledgerkv_memory_data_limit_bytes"
+		laterShare, taken, excess := 2.0/3, 8.0, 10.0
+		if memlimit.OfPebble(0, 1).Outside > 0 {
+			// With cgo, the first store leaves more free memory, since it claims half as much. Its blocks and memtables
+			// don't count against GOMEMLIMIT.
+			laterShare, taken, excess = 5.0/6, 2.5, 13
+		}
 		tree := open(kv.BTree)
 		alone := mebibytes(tree, allowed)
 		first, second := open(kv.Pebble), open(kv.Pebble)
-		require.Less(t, mebibytes(second, used), mebibytes(first, used)*2/3)
+		require.Less(t, mebibytes(second, used), mebibytes(first, used)*laterShare)
 		require.InDelta(t, alone, mebibytes(tree, allowed), 1, "empty caches take nothing")
 
 		for i := range 50 {
 			_, err := first.Store(0).Put(t.Context(), memoryKey(i), memoryValue)
 			require.NoError(t, err)
-		}
-		taken, excess := 8.0, 10.0
-		if memlimit.OfPebble(0, 1).Outside > 0 { // With cgo, blocks and memtables don't count against GOMEMLIMIT.
-			taken, excess = 5, 13
 		}
 		require.Less(t, mebibytes(tree, allowed), alone-taken)
 		first.Stop(0)
