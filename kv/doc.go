@@ -14,6 +14,7 @@
 //   - [Update] and [Read] run a function as a transaction, through the methods of [txn.Tx].
 //   - [Store.Watch] follows changes.
 //   - [Store.Grant] creates a lease, and [Store.PutWith] writes a key that expires with it.
+//   - [Store.WhileLeading] runs a function on one replica at a time, with the others on standby.
 //   - [Store.Stream] returns a sequence of messages, with the methods of [model.Stream].
 //   - [Store.WaitStreams] waits for many streams, such as a broker's partitions.
 //   - [LogGroup] declares a [Log] of entries outside the store, and [Store.CommitLog] returns it.

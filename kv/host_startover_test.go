@@ -365,3 +365,34 @@ func TestStartOverReportsAFailure(t *testing.T) {
 		})
 	}
 }
+
+func TestStartOverKeepsACallOfWhileLeading(t *testing.T) {
+	runStartOver(t, "restored", func(t startOverTest) {
+		backups := kv.ArchiveOptions{Storage: archive.Dir(t.TempDir()), RestoreIfEmpty: true}
+		c := kvtest.NewWith(t.T, 3, kvtest.Options{
+			Voters: 3, Configure: func(_ int, o *kv.HostOptions) { o.Archive = backups },
+		})
+		store, tokens, ended := c.Store(1), make(chan kv.Revision, 16), make(chan error, 1)
+		go func() {
+			ended <- store.WhileLeading(t.ctx, func(ctx context.Context, token kv.Revision) {
+				tokens <- token
+				<-ctx.Done()
+			})
+		}()
+		before := <-tokens
+		time.Sleep(6 * time.Second)
+		for i := range 3 {
+			kv.StartOver(c.Host(i))
+		}
+		select {
+		case after := <-tokens:
+			if after <= before {
+				t.Fatalf("token %d follows %d", after, before)
+			}
+		case err := <-ended:
+			t.Fatalf("the call has ended: %v", err)
+		}
+		c.Stop(1)
+		t.expect(<-ended, kv.ErrClosed)
+	})
+}

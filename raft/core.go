@@ -97,7 +97,8 @@ type Core struct {
 	// forwardedReads are a follower's reads that wait for its leader.
 	forwardedReads forwardedReads
 	// disk is the state of this replica's own disk.
-	disk disk
+	disk      disk
+	volunteer volunteer
 	// leaderBase is the highest base that a leader has named in a heartbeat.
 	leaderBase Index
 	// stepDownReason says why this replica last gave up leadership.

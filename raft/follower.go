@@ -30,6 +30,9 @@ func (c *Core) handleLeaderMessage(m *Message, entries []Entry) error {
 			c.votePromise.extend(m)
 			answer.Lease = m.Lease
 		}
+		if c.volunteer.willing {
+			answer.Commit = volunteersToLead
+		}
 		if c.stalled() {
 			answer.Commit = declinesLeadership
 		}

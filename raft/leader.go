@@ -39,6 +39,7 @@ func (c *Core) tickLeader() {
 	if c.transfer.target != None && c.now >= c.transfer.deadline {
 		c.transferFailed()
 	}
+	c.handOverToVolunteer()
 	if c.priorityRank > 0 && !c.stalled() {
 		c.handOverToPreferred()
 	}

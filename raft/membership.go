@@ -83,6 +83,9 @@ func (c *Core) MayReconfigure() error {
 	if err := c.mayPropose(); err != nil {
 		return err
 	}
+	if c.transfer.held {
+		return &NotLeaderError{Leader: c.transfer.target}
+	}
 	if inForce := c.activeConfiguration(); c.commit < c.termStart || inForce.ID.Index > c.commit ||
 		inForce.Configuration.Joint {
 		return ErrConfigurationPending
@@ -120,13 +123,21 @@ func (c *Core) reconfigure() {
 		return
 	}
 	for _, p := range c.peers {
-		if p.Promote && c.caughtUp(p) && !p.noSpace && p.match >= c.activeConfiguration().ID.Index {
+		if p.Replaces == c.cfg.ID && c.volunteer.working {
+			continue // The promotion would end this leadership; see Volunteer.
+		}
+		if c.dueForPromotion(p) {
 			to, err := inForce.withChanges([]MemberChange{{Kind: PromoteMember, ID: p.ID}})
 			c.assert(err == nil, "a learner can be promoted")
 			c.appendConfiguration(inForce.nextStepTo(to))
 			return
 		}
 	}
+}
+
+// dueForPromotion reports whether reconfigure may promote a peer.
+func (c *Core) dueForPromotion(p *peer) bool {
+	return p.Promote && c.caughtUp(p) && !p.noSpace && p.match >= c.activeConfiguration().ID.Index
 }
 
 // caughtUp reports whether a peer lacks no more than one append's worth of the log, and answered

@@ -120,7 +120,8 @@ type Message struct {
 	// Commit is the leader's commit index. In a MsgAppend, Commit is capped at Last. In a
 	// MsgHeartbeat, Commit is capped at the last entry that the receiver is known to share with the
 	// leader. In a MsgReadIndexResp it is the index at which the reads may be served.
-	// In a MsgHeartbeatResp it is 1 if the sender declines leadership ([Core.DiskStalled]), or else 0.
+	// In a MsgHeartbeatResp it is 1 if the sender declines leadership ([Core.DiskStalled]), or else 2 if it
+	// is willing to lead ([Core.Volunteer]), or else 0.
 	// In a MsgTransfer the core ignores it, and package node sets it to 1 if no operator has asked
 	// for the transfer.
 	Commit Index

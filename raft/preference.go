@@ -53,6 +53,9 @@ func (c *Core) handOverToPreferred() {
 		if p.declines || !c.steadySuccessor(p) {
 			p.steadySince = c.now
 		}
+		if c.volunteer.willing && !p.willing {
+			continue // It would hand leadership back.
+		}
 		if p.Voter && p.Priority > c.self.Priority && c.now.Sub(p.steadySince) >= c.cfg.PreferenceDelay &&
 			(best == nil || p.Priority > best.Priority) {
 			best = p

@@ -84,6 +84,8 @@ type peer struct {
 	declinedAt Monotonic
 	// declines is true if the peer's last heartbeat response said that it would refuse to lead.
 	declines bool
+	// willing is true if that response said that the peer is a volunteer; see Core.Volunteer.
+	willing bool
 	// steadySince is the time since which the peer has been continuously reachable and caught up.
 	// It is kept up to date only while a voter has a higher priority than the leader.
 	steadySince Monotonic

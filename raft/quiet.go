@@ -113,6 +113,9 @@ func (c *Core) allCaughtUp() bool {
 	if c.check != nil {
 		return false
 	}
+	if c.volunteer.working || c.bestVolunteer() != nil {
+		return false
+	}
 	for _, p := range c.peers {
 		if p.state != Replicate || p.match != c.log.last || p.sentCommit < c.commit ||
 			c.now.Sub(p.lastContact) > c.cfg.ElectionTimeout {

@@ -70,7 +70,7 @@ func (c *Core) mayPropose() error {
 	if c.role != Leader {
 		return &NotLeaderError{Leader: c.leader}
 	}
-	if c.transfer.target != None {
+	if c.transfer.target != None && !c.transfer.held { // The work that holds a transfer may have to write.
 		return &NotLeaderError{Leader: c.transfer.target}
 	}
 	return nil
@@ -198,6 +198,7 @@ func (c *Core) handleHeartbeatResp(p *peer, m *Message) error {
 	p.lastContact = c.now
 	p.roundTrip = min(max(c.now.Sub(m.SentAt), 0), c.cfg.ElectionTimeout)
 	c.handlePeerSpace(p, m.Reject)
+	p.willing = m.Commit == volunteersToLead
 	p.declines = m.Commit == declinesLeadership
 	if p.declines {
 		p.declinedAt = c.now

@@ -53,6 +53,8 @@ func (c *Core) DiskStalled(stalled bool) {
 	c.disk.reportedStalled = stalled
 	if c.role == Leader { // if a quiet follower woke up, it would miss its leader's heartbeats
 		c.recordActivity()
+	} else if c.volunteer.willing && !stalled {
+		c.Wake() // The leader may now hand over to it.
 	}
 }
 

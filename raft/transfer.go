@@ -14,6 +14,8 @@ type transfer struct {
 	fromRound uint64
 	// forPriority is true if the leader chose the target for its priority.
 	forPriority bool
+	// held is true while the transfer waits for the leader's work to stop; see Core.Volunteer.
+	held bool
 }
 
 // Transfer starts transferring leadership to a voter. Once the target has every entry, the leader
@@ -46,6 +48,10 @@ func (c *Core) Transfer(to NodeID) error {
 
 func (c *Core) beginTransfer(p *peer) {
 	c.recordActivity()
+	if c.volunteer.working {
+		c.transfer = transfer{target: p.ID, deadline: Forever, held: true}
+		return
+	}
 	c.asyncFrom = 0 // the transfer waits for all entries
 	// The target needs one round trip to catch up, and the news of its election takes another.
 	deadline := c.now.Add(c.cfg.ElectionTimeout + p.roundTrip)
@@ -56,6 +62,9 @@ func (c *Core) beginTransfer(p *peer) {
 // sendTransfer tells the target to start an election once it has every entry. This is repeated
 // after each answer of the target, as a message can be lost.
 func (c *Core) sendTransfer(p *peer) {
+	if c.transfer.held {
+		return
+	}
 	if c.role == Leader && c.transfer.target == p.ID && p.match == c.log.last {
 		c.dropLease()
 		c.transfer.requested = true
@@ -98,7 +107,7 @@ func (c *Core) stepDownAndTransfer(why string) {
 
 // bestSuccessor returns the voter, other than except, that should lead next. It must be recently
 // active and have every committed entry. The criteria are, in order: space for writes, not having
-// declined recently, more of the log, higher priority, lower id.
+// declined recently, more of the log, being a volunteer, higher priority, lower id.
 //
 // If no quorum has space, a voter without space is preferred: it refuses writes, whereas one with
 // space would append them to its log and never commit them.
@@ -121,6 +130,7 @@ func (c *Core) bestSuccessor(except *peer) *peer {
 		if best == nil || cmp.Or(
 			cmp.Compare(rank(p), rank(best)),
 			cmp.Compare(p.match, best.match),
+			cmp.Compare(willingness(p), willingness(best)),
 			cmp.Compare(p.Priority, best.Priority),
 		) > 0 {
 			best = p

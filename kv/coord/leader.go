@@ -28,10 +28,10 @@ const (
 	maxLeaderTTL = 24 * time.Hour
 )
 
-// ErrLeadershipLost means that the leadership has ended, or may have ended. When WhileLeader
-// cancels a leader's context for that reason, context.Cause of the context matches
-// ErrLeadershipLost.
-var ErrLeadershipLost = errors.New("coord: leadership was lost")
+// ErrLeadershipLost means that the leadership has ended, or may have ended. When WhileLeader or
+// kv.Store.WhileLeading cancels a leader's context for that reason, context.Cause of the context
+// matches ErrLeadershipLost.
+var ErrLeadershipLost = txscope.ErrLeadershipLost
 
 // LeaderOptions configure WhileLeaderWith. Zero values mean the defaults.
 type LeaderOptions struct {
@@ -67,6 +67,8 @@ type LeaderOptions struct {
 // WhileLeader returns the error of ctx, or a permanent error, such as an invalid argument, a closed
 // or failed store, or missing access rights. WhileLeader logs other errors and retries. It opens
 // its own sessions, even if store is a Session.
+//
+// If the candidates embed the store and need only one election, kv.Store.WhileLeading fails over much sooner.
 func WhileLeader(ctx context.Context, store Store, name string, lead func(ctx context.Context, token Token)) error {
 	return WhileLeaderWith(ctx, store, name, LeaderOptions{}, lead)
 }
@@ -94,12 +96,12 @@ func WhileLeaderWith(
 }
 
 // Fence returns a comparison that is true while the caller is still the leader. ctx must be the
-// context that WhileLeader passed to its callback, or be derived from that context. A transaction
-// that requires the comparison commits nothing after another leader has started:
+// context that WhileLeader or kv.Store.WhileLeading passed to its callback, or be derived from that
+// context. A transaction that requires the comparison commits nothing after another leader has started:
 //
 //	tx.Require(coord.Fence(ctx))
 //
-// If ctx does not come from WhileLeader, the comparison is always false.
+// If ctx comes from neither call, the comparison is always false.
 func Fence(ctx context.Context) model.Compare {
 	if fence := txscope.Fence(ctx); fence != nil {
 		return fence()

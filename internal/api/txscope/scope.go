@@ -135,6 +135,9 @@ func Maintenance(ctx context.Context) context.Context {
 // IsMaintenance reports whether ctx comes from Maintenance.
 func IsMaintenance(ctx context.Context) bool { return ctx.Value(maintenanceKey{}) != nil }
 
+// ErrLeadershipLost is coord.ErrLeadershipLost.
+var ErrLeadershipLost = errors.New("coord: leadership was lost")
+
 type fenceKey struct{}
 
 // WithFence returns a context for which coord.Fence calls fence.

@@ -66,7 +66,7 @@ func (r *Runner) Close() error {
 	}
 	// These waits follow the node's Close, which ends the calls that callers and jobs may be blocked in.
 	if !r.Life.AwaitCallers(context.Background(), callersDue) {
-		r.Log.Warn("a function passed to WhileLeader or WhileOpen has not returned; closing without it")
+		r.Log.Warn("a function passed to WhileLeading, WhileLeader or WhileOpen has not returned; closing without it")
 	}
 	r.Life.WaitJobs()
 	// Requests write to the audit log, and the node's engines belong to the factory, so those two close last.

@@ -96,6 +96,10 @@ func (c *Loop) isTransferDue(r *replica.Replica, s *catalog.State) bool {
 		x.dueAt = 0
 		return false
 	}
+	if r.IsVolunteer() { // Balance is not worth restarting the function of WhileLeading.
+		x.dueAt = 0
+		return false
+	}
 	if x.dueAt == 0 || x.term != role.Term {
 		x.term = role.Term
 		x.target = 0

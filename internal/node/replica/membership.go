@@ -127,6 +127,8 @@ type changeWait struct {
 	*changeRequest
 	// at is the entry that it was appended at; zero while the core checks it, one change at a time.
 	at raft.EntryID
+	// held is set if the change has passed its check, and is appended once the leader's Tenure has ended.
+	held bool
 }
 
 func (w changeWait) checking() bool { return w.at.Index == 0 }
@@ -242,7 +244,7 @@ func (mc *memberChanges) proceed() {
 	if i < 0 || mc.r.Failed() {
 		return
 	}
-	done, err := mc.core.ChangeChecked()
+	done, err := mc.checkResult(mc.pending[i])
 	if !done {
 		return
 	}
@@ -260,6 +262,14 @@ func (mc *memberChanges) proceed() {
 	if err != nil {
 		request.finish(changeOutcome{err: err})
 	}
+}
+
+// checkResult reports whether a change has nothing more to wait for, and whether it has failed its check.
+func (mc *memberChanges) checkResult(w changeWait) (done bool, err error) {
+	if w.held {
+		return !mc.driver.hasTenure(), nil
+	}
+	return mc.core.ChangeChecked()
 }
 
 // checkFormatsOfAdded refuses to add a node that does not know the active entry format, which may
@@ -280,6 +290,10 @@ func (mc *memberChanges) appendChange(request *changeRequest) error {
 		request.finish(changeOutcome{})
 		return nil
 	}
+	if mc.mustAwaitTenure(request.changes) {
+		mc.pending = append(mc.pending, changeWait{changeRequest: request, held: true})
+		return nil
+	}
 	if request.recheck != nil {
 		if err := request.recheck(); err != nil {
 			return err
@@ -289,7 +303,7 @@ func (mc *memberChanges) appendChange(request *changeRequest) error {
 	if err != nil {
 		return err
 	}
-	mc.pending = append(mc.pending, changeWait{request, at})
+	mc.pending = append(mc.pending, changeWait{changeRequest: request, at: at})
 	mc.driver.takeOutput(nil, nil) // the rest of this turn has to see the new configuration
 	return nil
 }

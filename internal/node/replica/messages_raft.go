@@ -73,7 +73,18 @@ type (
 	}
 	// resignToClose is the question that makes a leader resign, because its node closes.
 	resignToClose struct{}
+	// beginTenure is the question whether a tenure may begin, and endTenure ends it.
+	beginTenure struct{ tenure *Tenure }
+	endTenure   struct{ tenure *Tenure }
 )
+
+func (m beginTenure) answer(d *driver) (bool, error) { return d.beginTenure(m.tenure), nil }
+
+func (m endTenure) handle(d *driver) {
+	if d.tenure.current == m.tenure {
+		d.tenure = tenureHold{}
+	}
+}
 
 func (fitnessChanged) handle(d *driver) { d.reportDisk() }
 

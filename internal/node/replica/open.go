@@ -73,6 +73,7 @@ func (n *Runtime) openReplica(opts config.GroupOptions) (*Replica, error) {
 	dir := n.GroupDir(opts.ID)
 	r := &Replica{Node: n, opts: opts, Log: n.Opts.Logger.With("group", opts.Name), roles: newRoles()}
 	r.handle = Group{r}
+	r.volunteer.turn = make(chan struct{}, 1)
 	n.handovers.inherit(r)
 	r.liveOpts.Store(&r.opts)
 	r.raftLoop = n.raftLoops[uint64(opts.ID)%uint64(len(n.raftLoops))]

@@ -80,6 +80,7 @@ type driver struct {
 	maintenance maintenances
 	loss        lossWatch
 	lostLeaders leaderLosses
+	tenure      tenureHold
 
 	leading bool
 	// chosen is the target of an operator's transfer that is in progress, or None.
@@ -102,6 +103,7 @@ type driver struct {
 // coreDriver is the interface through which the parts of a driver call it.
 type coreDriver interface {
 	leads() bool
+	hasTenure() bool
 	takeOutput(records []ledger.Record, batch []*request.Pending) bool
 }
 
@@ -153,6 +155,7 @@ func (d *driver) turn() (more bool) {
 	d.runControl()
 	d.takeMessages()
 	d.members.proceed()
+	d.reportVolunteer()
 	d.rounds.start(now)
 	d.restAfterReads(now)
 	d.format.raiseIfDue()

@@ -58,6 +58,7 @@ type Replica struct {
 	holds           logHolds
 	life            lifecycle
 	closing         closeState
+	volunteer       volunteerState
 
 	// Queues to the Raft loop, and from there to the syncer. control has the messages of messages.go.
 	proposals request.Queue

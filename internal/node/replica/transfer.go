@@ -66,6 +66,9 @@ func (d *driver) transferIfCaughtUp(to raft.NodeID, term raft.Term, target raft.
 	if d.r.Failed() || !d.r.Node.Links.Reaches(to) {
 		return
 	}
+	if d.r.IsVolunteer() { // It has volunteered since the catalog loop asked.
+		return
+	}
 	status := d.core.Status()
 	if _, settled := d.r.SettledMembers(); !settled || status.State.Term != term || status.Transfer != raft.None {
 		return

@@ -56,6 +56,8 @@
 // A seventh deletes a prefix of about kvlimit.MaxDeleteKeys keys through a follower that lags, while the leader
 // changes. A delete that succeeds must have removed every key, and one within that limit must be atomic.
 //
+// An eighth calls kv.Store.WhileLeading on every node; see docs/internals/simulator.md.
+//
 // The seed decides the faults and the clients' choices, but not the order in which goroutines run.
 // To repeat a failure, run its seed with -count 20.
 package clients

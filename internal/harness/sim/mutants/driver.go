@@ -238,6 +238,10 @@ var drivers = []driver{
 		args: func(n int) []string { return seeds("^TestMirrorsAndLeadersUnderFaults$", "seed", "seeds", n, 3) },
 	},
 	{
+		name: "leading", dir: "internal/harness/sim/clients", module: ".", first: from(3),
+		args: func(n int) []string { return seeds("^TestLeading", "seed", "seeds", n, 3) },
+	},
+	{
 		name: "imports", dir: "internal/harness/sim/clients", module: ".", first: from(2),
 		args: func(n int) []string {
 			return seeds("^TestImportsAuthAndSettingsUnderFaults$", "seed", "import-seeds", n, 2)
