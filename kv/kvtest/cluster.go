@@ -50,6 +50,8 @@ type Cluster struct {
 	network *network
 	// peers are the initial members. With Options.Voters there are none.
 	peers []node.Peer
+	// services start with each node. The test's goroutine owns the list.
+	services []serviceFunc
 
 	mu      sync.Mutex
 	members []*member

@@ -11,8 +11,9 @@
 // are numbered from 0. By default each node has a store named "kv" and a log named "log".
 //
 // With Options.Voters, Cluster.AddReplicas and Cluster.StopReplicas act as a deployer or an autoscaler.
-// Cluster.RunFaults injects random faults while the caller's workload runs. The type Processes is a
-// cluster of operating system processes, in which a crash is a SIGKILL.
+// Cluster.RunService starts and stops an embedded service with each node, and Cluster.RunFaults injects
+// random faults while the caller's workload runs. The type Processes is a cluster of operating system
+// processes, in which a crash is a SIGKILL.
 // For a guide, see docs/guides/testing-your-service.md.
 //
 // The methods of Cluster and Processes fail the test with Fatalf if an operation fails. So call a

@@ -49,7 +49,8 @@ func chooseSeed(t testing.TB, seed uint64) uint64 {
 // crashes of one or all nodes, clean stops, partitions and full disks. Each fault lasts up to three
 // seconds. About half of the faults are aimed at the leader, and the rest at a random node.
 // Meanwhile each workload is called repeatedly on a goroutine of its own, and each call gets a
-// context with a five-second timeout. A workload must tolerate errors from the cluster.
+// context with a five-second timeout. A workload must tolerate errors from the cluster. It reaches
+// an embedded service through [Cluster.RunService], because a restart closes the handles of a node.
 //
 // RunFaults returns when it has undone the last fault, the workloads have returned and every group
 // has a leader. It ends early if the test has failed. It logs the seed and each fault. The same

@@ -39,6 +39,8 @@ type member struct {
 	running bool
 	wiped   bool
 	starts  uint64
+	// services belong to the present start.
+	services []*serviceProcess
 }
 
 func (c *Cluster) newMember() *member {
@@ -77,6 +79,9 @@ func (c *Cluster) Restart(i int) {
 	m.running = true
 	if wasFull {
 		m.disk.fill()
+	}
+	for _, run := range c.services {
+		c.startService(m, run)
 	}
 }
 
@@ -142,18 +147,24 @@ func defaultGroups() []kv.GroupOptions {
 	return groups
 }
 
-// Stop shuts node i down cleanly, if it is running. The node first tries to transfer the leadership
-// of the groups that it leads; see kv.Host.Close.
+// Stop shuts node i down cleanly, if it is running. Its services stop first; see [Cluster.RunService]. The node then
+// tries to transfer the leadership of the groups that it leads; see kv.Host.Close.
 func (c *Cluster) Stop(i int) {
 	m := c.member(i)
 	if !m.running {
 		return
 	}
 	m.running = false
+	m.withdrawServices()
+	m.cancelServices()
+	if !m.awaitServices(stopGrace) { // Its last write may wait for a majority, which only Close ends.
+		c.t.Logf("kvtest: the service on node %d has not stopped within %v; closing the node", i, stopGrace)
+	}
 	if err := m.host.Load().Close(); err != nil {
 		c.t.Logf("kvtest: stopping %s: %v", c.ID(i), err) // It may have a full disk.
 	}
 	c.network.closePorts(i)
+	c.reapServices(m)
 }
 
 // Crash simulates a power failure on node i, if it is running. Its connections break, and its disk
@@ -164,12 +175,16 @@ func (c *Cluster) Crash(i int) {
 		return
 	}
 	m.running = false
+	m.withdrawServices()
 	m.link.setDead(true)
 	m.link.Break()
 	c.network.closePorts(i)
 	c.network.breakConnectionsTo(i)
 	m.disk.cutPower()
+	// The services learn of the crash only now, when nothing that they write can reach a disk or a peer.
+	m.cancelServices()
 	_ = m.host.Load().Stop() // It fails, as the disk has no power.
+	c.reapServices(m)
 }
 
 // Wipe crashes node i, if it is running, and gives it an empty disk. After [Cluster.Restart], the
