@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
+	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/units"
 )
 
 // mayBeEmpty lists, for each verb, the arguments and flags that may be empty. All others are
@@ -41,6 +42,16 @@ func checkEmptyArguments(v *cli.Verb, flags *flag.FlagSet, call *cli.Call) error
 		}
 	})
 	return err
+}
+
+// noteTimesOfToday prints what a flag such as --time 14:00 was taken for. That depends on this machine's date and zone,
+// which may not be the user's.
+func noteTimesOfToday(flags *flag.FlagSet, call *cli.Call) {
+	flags.Visit(func(f *flag.Flag) {
+		if at, ok := f.Value.(*units.TimeValue); ok && at.Today {
+			fmt.Fprintf(call.Err, "--%s is %s\n", f.Name, at)
+		}
+	})
 }
 
 // argumentNames returns the names of a verb's arguments as they appear in its help.

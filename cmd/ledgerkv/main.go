@@ -42,6 +42,7 @@ func program() *cli.Program {
 	return &cli.Program{
 		Name: "ledgerkv", Summary: "replicated commit log and consistent key-value store",
 		Check: func(v *cli.Verb, flags *flag.FlagSet, call *cli.Call) error {
+			noteTimesOfToday(flags, call)
 			return cmp.Or(checkEmptyArguments(v, flags, call), backup.CheckArchiveAsFile(v, call))
 		},
 		Advise: connect.Complete,

@@ -9,6 +9,7 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -16,7 +17,6 @@ import (
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/config"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/connect"
-	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/data"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/units"
 )
 
@@ -48,7 +48,7 @@ func TestEveryFlagHasTheSameUnits(t *testing.T) {
 			switch value.(type) {
 			case time.Duration, *units.Lifetime:
 				same("36h", "1d12h")
-			case *units.TimeValue, *data.SinceFlag:
+			case *units.TimeValue:
 				same("2026-03-01T09:30:00+09:00", "2026-03-01 09:30 +0900")
 			case *units.ByteSize:
 				same("1536", "1.5Ki")
@@ -61,6 +61,70 @@ func TestEveryFlagHasTheSameUnits(t *testing.T) {
 			}
 		})
 	}
+}
+
+// isForATime recognizes a flag by its name, by its help, or by the values that it takes.
+func isForATime(f *flag.Flag) bool {
+	placeholder, usage := flag.UnquoteUsage(f)
+	switch {
+	case regexp.MustCompile(`(^|-)(time|date|since|until)$`).MatchString(f.Name):
+		return true
+	case placeholder == "time", placeholder == "date", regexp.MustCompile(`RFC ?3339|\bago\b`).MatchString(usage):
+		return true
+	default:
+		return f.Value.Set("2026-03-01T09:30:00Z") == nil && f.Value.Set("word") != nil
+	}
+}
+
+func TestEveryFlagForATimeTakesTheSameForms(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) { // The clock starts at midnight on 1 January 2000, in UTC.
+		time.Sleep(15 * time.Hour)
+		var found []string
+		for _, v := range program().Verbs {
+			require.NotRegexp(t, `TIME|DATE|SINCE|UNTIL`, v.Args, "%s: take a time as a flag", v.Name)
+			flags := flag.NewFlagSet(v.Name, flag.ContinueOnError)
+			v.Define(flags)
+			flags.VisitAll(func(f *flag.Flag) {
+				if !isForATime(f) {
+					return
+				}
+				name := v.Name + " --" + f.Name
+				found = append(found, name)
+				require.IsType(t, new(units.TimeValue), f.Value, name)
+				require.Contains(t, f.Usage, units.TimeHelp, name)
+				at := f.Value.(*units.TimeValue)
+				for _, text := range []string{"14:00 UTC", "16:00+02", "1h", "60 min ago", "2000-01-01 23:00 +0900"} {
+					parseFlag(t, f, text)
+					require.Equal(t, "2000-01-01T14:00:00Z", at.UTC().Format(time.RFC3339), "%s %s", name, text)
+				}
+				parseFlag(t, f, time.Now().Format("15:04"))
+				require.WithinDuration(t, time.Now(), at.Time, 0, name)
+				require.Equal(t, v.Name == "stream tail", at.Set("1970-01-01T00:00:00Z") == nil, name)
+			})
+		}
+		require.Subset(t, found, []string{
+			"group restore --time", "undo --time", "backup restore --time", "deletes --since", "stream tail --since",
+		})
+	})
+}
+
+func TestACommandSaysWhatATimeOfTodayMeans(t *testing.T) {
+	t.Parallel()
+	s := oneNode(t)
+	s.good("put", "a/1", "v")
+	noon := time.FixedZone("", (12-time.Now().UTC().Hour())*3600) // so that the date can't change during the test
+	before := time.Now().In(noon)
+	s.good("del", "a/1")
+	clock, full := before.Format("15:04:05.999999999 -07:00"), before.Format(time.RFC3339Nano)
+
+	listed := s.run("deletes", "--min-keys", "1", "--since", clock)
+	require.Contains(t, listed.out, "a/1")
+	require.Contains(t, listed.err, "--since is "+full+"\n")
+	require.NotContains(t, s.run("deletes", "--since", full).err, "--since is")
+	undone := s.run("undo", "a/", "--time", clock)
+	require.Contains(t, undone.out, "1 created")
+	require.Contains(t, undone.err, "--time is "+full+"\n")
 }
 
 func TestSettingsHaveTheUnitsOfFlags(t *testing.T) {

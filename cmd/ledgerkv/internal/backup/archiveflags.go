@@ -92,7 +92,7 @@ type pointFlags struct {
 }
 
 func (f *pointFlags) define(flags *flag.FlagSet) {
-	flags.Var(&f.time, "time", "use the state at this `time`, such as 2026-03-01T09:30:00Z or \"10m ago\"")
+	f.time.Define(flags, "time", "use the state at", "")
 	flags.Uint64Var(&f.revision, "revision", 0, "use the state at this `revision` of the store")
 }
 

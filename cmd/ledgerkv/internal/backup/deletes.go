@@ -58,8 +58,7 @@ can be older than --since, and are not combined into a series.`,
 			var since units.TimeValue
 			var opts undo.DeletesOptions
 			past.define(flags)
-			flags.Var(&since, "since",
-				"search from this `time`, such as 2026-03-01T09:30:00Z or \"10m ago\" (default 24h ago)")
+			since.Define(flags, "since", "search from", "24h ago")
 			flags.Uint64Var(&opts.MinKeys, "min-keys", 10, "list deletes of at least this `number` of keys")
 			flags.IntVar(&opts.Limit, "limit", 100, "list only the newest deletes, up to this `number`")
 			return func(ctx context.Context, call *cli.Call) error {

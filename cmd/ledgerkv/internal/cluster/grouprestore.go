@@ -47,10 +47,9 @@ answers.` + needsAdmin,
 		},
 		Exits: map[int]string{cli.ExitUnequal: "the cluster has a group with this name, and --replace is not set"},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
-			var at units.TodayValue
+			var at units.TimeValue
 			var r model.GroupRestore
-			flags.Var(&at, "time", "use the state at this `time`, such as 14:00 (today, in this machine's zone), "+
-				`2026-03-01T09:30:00Z or "10m ago" (default the latest)`)
+			at.Define(flags, "time", "use the state at", "the latest")
 			flags.StringVar(&r.From, "from", "",
 				"`name` of the group in the archive, or NAME@ID for one of those that have had it (default NAME)")
 			flags.BoolVar(&r.AcceptLoss, "accept-loss", false,

@@ -58,30 +58,13 @@ func newMessageJSON(m *model.Message, values valueFormat) MessageJSON {
 	return out
 }
 
-// SinceFlag is the value of the flag --since.
-type SinceFlag struct{ at time.Time }
-
-// String returns the time, or "" if it is not set.
-func (s *SinceFlag) String() string {
-	if s.at.IsZero() {
-		return ""
-	}
-	return s.at.Format(time.RFC3339Nano)
-}
-
-// Set parses a time or an age.
-func (s *SinceFlag) Set(value string) (err error) {
-	s.at, err = units.Time(value, time.Now())
-	return err
-}
-
 // streamTail is the command "stream tail".
 type streamTail struct {
 	conn        connect.Flags
 	out         output.Format
 	values      valueFormat
 	from, count uint64
-	since       SinceFlag
+	since       units.TimeValue
 	follow, all bool
 }
 
@@ -117,7 +100,8 @@ request. The command finds the end of the stream once, when it starts, with a li
 			t.out.Define(flags)
 			t.values.define(flags)
 			flags.Uint64Var(&t.from, "from", 0, "start at this `offset`")
-			flags.Var(&t.since, "since", "start at this `time`: an age such as 10m, or a time in RFC 3339")
+			t.since.AllowEpoch = true // It selects all messages.
+			t.since.Define(flags, "since", "start at", "")
 			flags.Uint64Var(&t.count, "count", 0, "stop after this `number` of messages (default no limit)")
 			flags.BoolVar(&t.follow, "follow", true, "wait for new messages; --follow=false stops at the current end")
 			flags.BoolVar(&t.all, "all", false, "start at the first retained message, unless --from or --since is set")
@@ -156,7 +140,7 @@ const tailWait = 30 * time.Second
 
 // bounds returns the options of the first read, and the offset before which to stop.
 func (t *streamTail) bounds(call *cli.Call, info model.StreamInfo) (opts model.StreamReadOptions, end uint64) {
-	opts = model.StreamReadOptions{Offset: t.from, Time: t.since.at, Generation: info.Generation}
+	opts = model.StreamReadOptions{Offset: t.from, Time: t.since.Time, Generation: info.Generation}
 	if !call.AnyGiven("from", "since") {
 		opts.SkipRemoved = true
 		if !t.all {

@@ -47,14 +47,14 @@ func TestTimes(t *testing.T) {
 		"2026-03-01 09:30 UTC", "2026-03-01 06:00:00 -03:30", "2026-03-01 10:30:00 +0100 CET",
 		"Sun Mar  1 09:30:00 UTC 2026", "Sun, 01 Mar 2026 10:30:00 +0100",
 	} {
-		got, err := Time(text, now)
+		got, _, err := parseTime(text, now)
 		require.NoError(t, err, text)
 		require.Equal(t, want, got.UTC(), text)
 	}
 	for _, text := range []string{
 		"", "0", "-1h ago", "2026-03-01", "2026-03-01 09:30:00", "2026-03-01 09:30 CST", "2026-02-30 09:30Z",
 	} {
-		_, err := Time(text, now)
+		_, _, err := parseTime(text, now)
 		require.Error(t, err, text)
 	}
 }

@@ -16,7 +16,7 @@ func TestATimeOfToday(t *testing.T) {
 		"14:00": "2026-03-02T13:00:00Z", " 9:05:30 ": "2026-03-02T08:05:30Z", "14:00 utc": "2026-03-02T14:00:00Z",
 		"1:00 +12": "2026-03-02T13:00:00Z", "10m ago": "2026-03-02T13:50:00Z",
 	} {
-		got, err := TimeOrToday(text, now)
+		got, _, err := parseTime(text, now)
 		require.NoError(t, err, text)
 		require.Equal(t, want, got.UTC().Format(time.RFC3339), text)
 	}
@@ -24,9 +24,9 @@ func TestATimeOfToday(t *testing.T) {
 		"15:01": "it is only 15:00:00 +01:00", "14:30Z": "it is only 14:00:00 +00:00", "25:00": "such as 14:00",
 		"2:00 pm": "such as 14:00", "14:00 CST": "such as 14:00", "2026-03-02 14:00": "with its zone",
 	} {
-		_, err := TimeOrToday(text, now)
+		_, _, err := parseTime(text, now)
 		require.ErrorContains(t, err, says, text)
 	}
-	_, err = TimeOrToday("2:30", time.Date(2026, 10, 25, 12, 0, 0, 0, berlin))
+	_, _, err = parseTime("2:30", time.Date(2026, 10, 25, 12, 0, 0, 0, berlin))
 	require.ErrorContains(t, err, "the clocks have changed today")
 }
