@@ -261,6 +261,12 @@ step_values() {
 	go_test ./...
 }
 
+step_bbolt() {
+	say "the example moves a bbolt database into tables, and onto three replicas"
+	cd examples/bbolt
+	go_test ./...
+}
+
 step_etcd() {
 	say "etcd's client, etcdctl and import-etcd work with LedgerKV"
 	build_programs

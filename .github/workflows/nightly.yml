@@ -16,7 +16,7 @@ jobs:
         run:
           - fmt tidy workflows monitoring vet staticcheck cross modules
           - quick test race library examples baseline long mutants-short
-          - upgrade rollout clients page etcd interop values package installation memory drill deploy replacement kubernetes
+          - upgrade rollout clients page etcd interop values bbolt package installation memory drill deploy replacement kubernetes
           - mutants
           - simulator
           - chaos regions aging broker
