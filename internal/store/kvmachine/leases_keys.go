@@ -6,8 +6,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/google/btree"
-
+	"github.com/ledgerkv/ledgerkv/internal/store/keyset"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
@@ -29,47 +28,58 @@ type indexedView interface {
 // binding says that a key is attached to a lease, or that the open batch has detached it.
 type binding struct {
 	lease    model.LeaseID
-	key      string
+	key      []byte
 	attached bool
 }
 
 // bindingSet is ordered by lease and key. Unlike a map for each lease, it shrinks when keys move to a newer lease.
 type bindingSet struct {
-	tree interface {
-		orderedSet[binding]
-		Clear(reuse bool)
+	// attached is a *keyset.Set by appendBinding, hidden for the same reason as an orderedSet. Its keys lie together in
+	// memory, which matters when each put goes to another lease.
+	attached interface {
+		Get(key []byte) (attached, found bool)
+		Add(key []byte, attached bool) bool
+		Remove(key []byte)
+		Ascend(from []byte, visit func(key []byte, attached bool) bool)
 	}
 	memory int64
+	// scratch is for changes, which have exclusive access.
+	scratch []byte
 }
 
-func newBindingSet() bindingSet {
-	return bindingSet{tree: btree.NewG(16, func(a, b binding) bool {
-		if a.lease != b.lease {
-			return a.lease < b.lease
-		}
-		return a.key < b.key
-	})}
+func newBindingSet() bindingSet { return bindingSet{attached: keyset.New[bool]()} }
+
+func appendBinding(dst []byte, id model.LeaseID, key []byte) []byte {
+	return append(binary.BigEndian.AppendUint64(dst, uint64(id)), key...)
 }
 
 func (s *bindingSet) set(b binding) {
-	if _, replaced := s.tree.ReplaceOrInsert(b); !replaced {
-		s.memory += bindingMemory(len(b.key))
-	}
+	s.remove(b) // Add would keep the old value.
+	s.scratch = appendBinding(s.scratch[:0], b.lease, b.key)
+	s.attached.Add(s.scratch, b.attached)
+	s.memory += bindingMemory(len(b.key))
 }
 
 func (s *bindingSet) remove(b binding) {
-	if _, found := s.tree.Delete(b); found {
+	s.scratch = appendBinding(s.scratch[:0], b.lease, b.key)
+	if _, found := s.attached.Get(s.scratch); found {
+		s.attached.Remove(s.scratch)
 		s.memory -= bindingMemory(len(b.key))
 	}
 }
 
+// ascend calls visit for the bindings of a lease from a key on, until it returns false. Their keys never change.
+func (s *bindingSet) ascend(id model.LeaseID, from []byte, visit func(binding) bool) {
+	s.attached.Ascend(appendBinding(nil, id, from), func(key []byte, attached bool) bool {
+		return model.LeaseID(binary.BigEndian.Uint64(key)) == id && visit(binding{id, key[8:], attached})
+	})
+}
+
 // of returns the bindings of a lease from a key on.
 func (s *bindingSet) of(id model.LeaseID, from []byte) (list []binding) {
-	s.tree.AscendGreaterOrEqual(binding{lease: id, key: string(from)}, func(b binding) bool {
-		if b.lease == id {
-			list = append(list, b)
-		}
-		return b.lease == id
+	s.ascend(id, from, func(b binding) bool {
+		list = append(list, b)
+		return true
 	})
 	return list
 }
@@ -78,18 +88,17 @@ func (s *bindingSet) of(id model.LeaseID, from []byte) (list []binding) {
 func (t *leaseTable) bind(key []byte, was, id model.LeaseID) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	name := string(key)
 	if was != 0 {
 		t.count(was, key, -1)
 		if t.indexed {
-			t.bindings.set(binding{lease: was, key: name}) // The index has the key until the batch commits.
+			t.bindings.set(binding{lease: was, key: key}) // The index has the key until the batch commits.
 		} else {
-			t.bindings.remove(binding{lease: was, key: name})
+			t.bindings.remove(binding{lease: was, key: key})
 		}
 	}
 	if id != 0 {
 		t.count(id, key, 1)
-		t.bindings.set(binding{lease: id, key: name, attached: true})
+		t.bindings.set(binding{lease: id, key: key, attached: true})
 	}
 }
 
@@ -109,8 +118,7 @@ func (t *leaseTable) committed() {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.bindings.tree.Clear(true)
-	t.bindings.memory = 0
+	t.bindings = newBindingSet()
 }
 
 // visitKeys is LeaseKeys with the index to read.
@@ -127,13 +135,9 @@ func (t *leaseTable) visitKeys(index leaseIndex, id model.LeaseID, from []byte, 
 		t.mu.RUnlock()
 		return nil
 	}
-	var scratch []byte
-	if !t.indexed { // Most callers stop at the first key, so the others are not copied.
+	if !t.indexed { // Most callers stop at the first key, so the others are not collected.
 		defer t.mu.RUnlock()
-		t.bindings.tree.AscendGreaterOrEqual(binding{lease: id, key: string(from)}, func(b binding) bool {
-			scratch = append(scratch[:0], b.key...)
-			return b.lease == id && fn(scratch)
-		})
+		t.bindings.ascend(id, from, func(b binding) bool { return fn(b.key) })
 		return nil
 	}
 	held := t.bindings.of(id, from)
@@ -142,16 +146,15 @@ func (t *leaseTable) visitKeys(index leaseIndex, id model.LeaseID, from []byte, 
 	more := true
 	visitHeld := func() {
 		if held[0].attached {
-			scratch = append(scratch[:0], held[0].key...)
-			more = fn(scratch)
+			more = fn(held[0].key)
 		}
 		held = held[1:]
 	}
 	err := index.LeaseKeys(uint64(id), from, func(key []byte) bool {
-		for more && len(held) > 0 && held[0].key < string(key) {
+		for more && len(held) > 0 && bytes.Compare(held[0].key, key) < 0 {
 			visitHeld()
 		}
-		if overridden := len(held) > 0 && held[0].key == string(key); more && !overridden {
+		if overridden := len(held) > 0 && bytes.Equal(held[0].key, key); more && !overridden {
 			more = fn(key)
 		}
 		return more
@@ -166,7 +169,7 @@ func (t *leaseTable) visitKeys(index leaseIndex, id model.LeaseID, from []byte, 
 }
 
 // LeaseKeys calls fn for a lease's keys from a key on, in order, until fn returns false. A missing lease has none.
-// fn must not keep the key or call m. Errors are as Get's. Safe from any goroutine.
+// fn must not keep or modify the key, or call m. Errors are as Get's. Safe from any goroutine.
 func LeaseKeys(m *Machine, id model.LeaseID, from []byte, fn func(key []byte) bool) error {
 	return m.leases.visitKeys(newestIndex{m}, id, from, fn)
 }
@@ -243,7 +246,7 @@ func (t *leaseTable) loadKeys(engine statemachine.AttributeEngine, restored bool
 		}
 	}
 	return all(func(lease uint64, key []byte) bool {
-		t.bindings.set(binding{lease: model.LeaseID(lease), key: string(key), attached: true})
+		t.bindings.set(binding{lease: model.LeaseID(lease), key: key, attached: true})
 		return true
 	})
 }
