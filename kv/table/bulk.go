@@ -36,7 +36,7 @@ func (t *Table[K, V]) PutAll(tx *txn.Tx, rows iter.Seq2[K, V]) {
 
 // PutAllWith is PutAll with options for each row.
 func (t *Table[K, V]) PutAllWith(tx *txn.Tx, rows iter.Seq2[K, V], opts PutOptions) {
-	tx.Fail(t.core.rows.PutAll(tx, encodeRows(t.core, pointersTo(rows), opts), opts.internal()))
+	tx.Fail(t.core.rows.PutAll(tx, encodeRows(t.core, pointersTo(rows), nil, opts)))
 }
 
 // BulkOptions configure [Bound.Load], [Query.Delete] and [Table.Drop].
@@ -59,11 +59,29 @@ type BulkOptions struct {
 // kv.ErrUncertain, one more batch may have been stored. To finish after any failure or a crash, load the same rows
 // again.
 func (b Bound[K, V]) Load(ctx context.Context, rows iter.Seq2[K, V], opts BulkOptions) (int, error) {
-	return b.table.core.bulk.Load(ctx, b.db, encodeRows(b.table.core, pointersTo(rows), opts.Put), opts.internal())
+	return b.LoadWith(ctx, rows, nil, opts)
+}
+
+// LoadWith is Load with options for each row, such as its TTL or Deadline. It calls put once for each row, before it
+// takes the next from the sequence. If put is nil or returns no options, opts.Put applies. A TTL counts from when the
+// row is stored. A row whose Deadline has passed is deleted instead, and counts as stored.
+//
+// Rows that expire at nearly the same time share a lease, so a load needs far fewer leases than rows; see
+// docs/reference/limits.md.
+//
+//go:noinline
+func (b Bound[K, V]) LoadWith(
+	ctx context.Context, rows iter.Seq2[K, V], put func(key K, value V) PutOptions, opts BulkOptions,
+) (int, error) {
+	var own func(K, any) PutOptions
+	if put != nil {
+		own = func(key K, value any) PutOptions { return put(key, *value.(*V)) }
+	}
+	return b.table.core.bulk.Load(ctx, b.db, encodeRows(b.table.core, pointersTo(rows), own, opts.Put), opts.internal())
 }
 
 func (o BulkOptions) internal() bulk.Options {
-	return bulk.Options{BatchRows: o.BatchRows, Progress: o.Progress, Put: o.Put.internal()}
+	return bulk.Options{BatchRows: o.BatchRows, Progress: o.Progress}
 }
 
 // pointersTo yields the values as pointers, for code that does not depend on V.
@@ -75,16 +93,23 @@ func pointersTo[K, V any](rows iter.Seq2[K, V]) iter.Seq2[K, any] {
 	}
 }
 
-// encodeRows validates and encodes the puts of rows.
-func encodeRows[K any](t *core, all iter.Seq2[K, any], opts PutOptions) iter.Seq2[rows.EncodedRow, error] {
+// encodeRows validates and encodes the puts of rows. common applies to the rows for which own, which may be nil, has
+// no options.
+func encodeRows[K any](
+	t *core, all iter.Seq2[K, any], own func(K, any) PutOptions, common PutOptions,
+) iter.Seq2[rows.EncodedRow, error] {
 	return func(yield func(rows.EncodedRow, error) bool) {
 		for key, value := range all {
+			opts := common.internal()
+			if own != nil {
+				opts = own(key, value).internal().Or(opts)
+			}
 			var data []byte
 			storeKey, err := storeKeyOf(t, key)
 			if err == nil {
-				data, err = t.rows.EncodePut(storeKey, value, opts.internal())
+				data, err = t.rows.EncodePut(storeKey, value, opts)
 			}
-			if !yield(rows.EncodedRow{StoreKey: storeKey, Data: data}, err) {
+			if !yield(rows.EncodedRow{StoreKey: storeKey, Data: data, Options: opts}, err) {
 				return
 			}
 		}
@@ -100,6 +125,13 @@ func encodeRows[K any](t *core, all iter.Seq2[K, any], opts PutOptions) iter.Seq
 func (q Query[S, K, V]) Delete(ctx context.Context, db model.DB, opts BulkOptions) (int, error) {
 	return q.selection.Delete(ctx, db, opts.internal())
 }
+
+// DeleteIn is like Delete, but runs in a transaction. It removes the rows that RowsIn would yield, which include the
+// transaction's own writes, and conflicts like RowsIn: also if another writer adds a row to the selection.
+//
+// The transaction can continue after an error about one row. If the rows exceed the limits of a transaction, DeleteIn
+// or the commit fails it with kv.ErrTooLarge, and nothing is deleted.
+func (q Query[S, K, V]) DeleteIn(tx *txn.Tx) (int, error) { return q.selection.DeleteIn(tx) }
 
 // Drop removes the table from the store: its rows, its indexes, its ID counter and the records of its schema and
 // migrations. Only the table's name matters, so Drop also removes a table with other types. Dropping a table that

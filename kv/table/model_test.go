@@ -271,7 +271,7 @@ func (m *modelRun) call(p *modelProgram) {
 	m.callOneOf(p, m.random.IntN(modelKeys),
 		m.get, m.get, m.scan, m.query, m.query,
 		m.put, m.put, m.update, m.update, m.load, m.create, m.duplicate,
-		m.delete, m.delete, m.recreate, m.expire, m.undoDelete, m.undoTable,
+		m.delete, m.deleteSelected, m.recreate, m.expire, m.undoDelete, m.undoTable,
 	)
 }
 
@@ -509,7 +509,7 @@ func (m *modelRun) load(p *modelProgram, key int) {
 		return
 	}
 	row := m.drawRow(p, "loads", key)
-	m.wrote(p, key, row, p.load(m.ctx, p.db, key, row), nil)
+	m.wrote(p, key, row, p.load(m.ctx, p.db, key, row, table.PutOptions{}), nil)
 }
 
 // update reads a row, and puts it back with another City.
@@ -543,36 +543,5 @@ func (m *modelRun) duplicate(p *modelProgram, key int) {
 		m.note("%s duplicates %d", p.name, key)
 		err := p.put(m.ctx, p.db, modelKeys, fields{"Email": m.rows[key]["Email"]}, table.PutOptions{})
 		m.answered(p, err, table.ErrDuplicate)
-	}
-}
-
-func (m *modelRun) delete(p *modelProgram, key int) {
-	m.note("%s deletes %d", p.name, key)
-	require.NoError(m.t, kv.Update(m.ctx, p.db, func(tx *kv.Tx) error {
-		p.delete(tx, key)
-		return nil
-	}))
-	delete(m.rows, key)
-}
-
-// recreate deletes and puts a row in one transaction, which erases the fields that the program lacks.
-func (m *modelRun) recreate(p *modelProgram, key int) {
-	row := m.drawRow(p, "deletes and puts", key)
-	err := kv.Update(m.ctx, p.db, func(tx *kv.Tx) error {
-		p.delete(tx, key)
-		p.putAll(tx, key, row)
-		return nil
-	})
-	delete(m.rows, key)
-	m.wrote(p, key, row, err, nil)
-}
-
-// expire puts a row with a TTL, and waits for its deadline. The store deletes the row a little later.
-func (m *modelRun) expire(p *modelProgram, key int) {
-	row := m.drawRow(p, "puts and outlives", key)
-	if m.wrote(p, key, row, p.put(m.ctx, p.db, key, row, table.PutOptions{TTL: time.Second}), nil) {
-		time.Sleep(time.Second)
-		delete(m.rows, key)
-		m.expired[key] = true
 	}
 }

@@ -255,7 +255,7 @@ type parcelTable struct {
 	table  table.Any
 	get    func(ctx context.Context, db kv.DB, tx *kv.Tx, key int) (fields, error)
 	put    func(ctx context.Context, db kv.DB, key int, row fields, opts table.PutOptions) error
-	load   func(ctx context.Context, db kv.DB, key int, row fields) error
+	load   func(ctx context.Context, db kv.DB, key int, row fields, opts table.PutOptions) error
 	putAll func(tx *kv.Tx, key int, row fields)
 	create func(tx *kv.Tx, key int, row fields) error
 	delete func(tx *kv.Tx, key int)
@@ -267,6 +267,8 @@ type parcelTable struct {
 type parcelQuery struct {
 	rows  func(ctx context.Context, db kv.DB, tx *kv.Tx, level kv.ReadLevel) (map[int]fields, error)
 	count func(ctx context.Context, db kv.DB) (int, error)
+	// deleteIn deletes the rows whose keys are at least first.
+	deleteIn func(tx *kv.Tx, first int) (int, error)
 }
 
 func declareParcels[V any](v parcelVersion, build string) *parcelTable {
@@ -288,8 +290,9 @@ func declareParcels[V any](v parcelVersion, build string) *parcelTable {
 	p.put = func(ctx context.Context, db kv.DB, key int, row fields, opts table.PutOptions) error {
 		return parcels.On(db).PutWith(ctx, key, valueOf(row), opts)
 	}
-	p.load = func(ctx context.Context, db kv.DB, key int, row fields) error {
-		_, err := parcels.On(db).Load(ctx, maps.All(map[int]V{key: valueOf(row)}), table.BulkOptions{})
+	p.load = func(ctx context.Context, db kv.DB, key int, row fields, opts table.PutOptions) error {
+		put := func(int, V) table.PutOptions { return opts }
+		_, err := parcels.On(db).LoadWith(ctx, maps.All(map[int]V{key: valueOf(row)}), put, table.BulkOptions{})
 		return err
 	}
 	p.putAll = func(tx *kv.Tx, key int, row fields) { parcels.PutAll(tx, maps.All(map[int]V{key: valueOf(row)})) }
@@ -355,5 +358,8 @@ func queryParcels[I, V any](v parcelVersion, q table.Query[I, int, V]) parcelQue
 		}
 		return all, nil
 	}
-	return parcelQuery{rows: rows, count: q.Count}
+	deleteIn := func(tx *kv.Tx, first int) (int, error) {
+		return q.Filter(func(key int, _ V) bool { return key >= first }).DeleteIn(tx)
+	}
+	return parcelQuery{rows: rows, count: q.Count, deleteIn: deleteIn}
 }

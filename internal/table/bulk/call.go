@@ -1,15 +1,11 @@
 package bulk
 
-import (
-	"github.com/ledgerkv/ledgerkv/internal/table/rows"
-	"github.com/ledgerkv/ledgerkv/internal/table/source"
-)
+import "github.com/ledgerkv/ledgerkv/internal/table/source"
 
-// Options are table.BulkOptions, which documents them.
+// Options are those of table.BulkOptions that concern the batches.
 type Options struct {
 	BatchRows int
 	Progress  func(rows int)
-	Put       rows.PutOptions
 }
 
 // Call is one call that writes many rows.

@@ -71,8 +71,12 @@ func (l *loader) store(ctx context.Context, raiseCounter bool) error {
 	}
 	var refusal error
 	err := source.InBatches(ctx, l.db, len(l.waiting), func(tx *txn.Tx, limit *source.BatchLimit) (more bool, _ error) {
+		batch := l.waiting[:min(limit.Size, len(l.waiting))]
+		if err := l.table.rows.GrantLeases(tx, batch); err != nil {
+			return false, err
+		}
 		var stored int
-		stored, refusal = l.table.rows.PutRows(tx, l.waiting[:min(limit.Size, len(l.waiting))], l.Opts.Put)
+		stored, refusal = l.table.rows.PutRows(tx, batch)
 		if tx.Err() != nil || stored == 0 {
 			return false, cmp.Or(tx.Err(), refusal)
 		}

@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/limits/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/table/source"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/txn"
@@ -13,6 +14,31 @@ import (
 // A row with a TTL has a deadline and a lease. The deadline is a wall-clock time, and only hides the
 // row. The lease counts the time that the store has been running, and deletes the row. So downtime
 // does not prolong a TTL, and a wrong clock deletes nothing, although it lets Create replace the row.
+
+// expires reports whether the options set a deadline, directly or by a TTL.
+func (o PutOptions) expires() bool { return o.TTL != 0 || !o.Deadline.IsZero() }
+
+// hasExpired reports whether the options set a deadline that has passed.
+func (o PutOptions) hasExpired() bool { return !o.Deadline.IsZero() && o.timeLeft() <= 0 }
+
+// timeLeft returns the time until Deadline, by the wall clock, which readers use too.
+func (o PutOptions) timeLeft() time.Duration { return time.Until(o.Deadline.Round(0)) }
+
+// leaseTTL returns how long the lease of a row that is put now must last. REQUIRES: o.expires().
+func (o PutOptions) leaseTTL() time.Duration {
+	if o.TTL != 0 {
+		return o.TTL
+	}
+	return max(o.timeLeft(), kvlimit.MinLeaseTTL)
+}
+
+// deadlineMicros returns the stored deadline of a row that is put now. REQUIRES: o.expires().
+func (o PutOptions) deadlineMicros() int64 {
+	if o.TTL != 0 {
+		return time.Now().Add(o.TTL).UnixMicro()
+	}
+	return o.Deadline.Add(time.Microsecond - 1).UnixMicro() // Rounding down would hide the row early.
+}
 
 // checkTTLChosen refuses a put without options over a row that has a TTL or lease. A value doesn't show its TTL, so a
 // row that is read and put back would never expire.
@@ -25,12 +51,12 @@ func (t *Table) checkTTLChosen(tx *txn.Tx, storeKey []byte, opts putRequest) err
 		return err
 	}
 	problem := errors.New("the row has a TTL or lease; set KeepTTL, RemoveTTL, " +
-		"or a new TTL or Lease, in PutWith, PutAllWith or BulkOptions.Put")
+		"or a new TTL, Deadline or Lease, in PutWith, PutAllWith or BulkOptions.Put")
 	return t.schema.ErrorOfRow(storeKey, t.schema.Invalid("options", problem))
 }
 
-func (t *Table) putDeadline(tx *txn.Tx, rowKey []byte, ttl time.Duration, lease model.LeaseID) {
-	deadline := strconv.AppendInt(nil, time.Now().Add(ttl).UnixMicro(), 10)
+func (t *Table) putDeadline(tx *txn.Tx, rowKey []byte, opts PutOptions, lease model.LeaseID) {
+	deadline := strconv.AppendInt(nil, opts.deadlineMicros(), 10)
 	tx.PutWith(source.Join(t.schema.Deadlines, rowKey), deadline, model.PutOptions{Lease: lease})
 }
 

@@ -9,6 +9,21 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/txn"
 )
 
+// GrantLeases prepares the shared leases that puts of these rows will take, so that those need no grant each.
+func (t *Table) GrantLeases(tx *txn.Tx, rows []EncodedRow) error {
+	var ttls []time.Duration
+	for _, row := range rows {
+		if row.Options.expires() && !row.Options.hasExpired() {
+			ttls = append(ttls, row.Options.leaseTTL())
+		}
+	}
+	if len(ttls) == 0 {
+		return nil
+	}
+	ctx, db := source.In(tx).Store()
+	return t.stores.Of(db).leases.Prepare(ctx, db, ttls)
+}
+
 // leaseFor returns the lease of a row that is being put, and releases its previous one.
 func (t *Table) leaseFor(
 	tx *txn.Tx, c tablecatalog.Catalog, storeKey []byte, opts PutOptions, changes []EntryChange,
@@ -18,7 +33,7 @@ func (t *Table) leaseFor(
 			return row.Lease, err
 		}
 	}
-	if opts.TTL == 0 {
+	if !opts.expires() {
 		if !c.TTL {
 			return opts.Lease, nil
 		}
@@ -28,7 +43,7 @@ func (t *Table) leaseFor(
 	for _, change := range changes {
 		keys += 1 + len(change.New)
 	}
-	lease, err := t.leaseForTTL(tx, storeKey, opts.TTL, keys)
+	lease, err := t.leaseForTTL(tx, storeKey, opts.leaseTTL(), keys)
 	if err != nil {
 		return 0, err
 	}
@@ -37,7 +52,7 @@ func (t *Table) leaseFor(
 		c.TTL = true
 		t.schema.WriteCatalog(tx, c)
 	}
-	t.putDeadline(tx, t.schema.RowKey(storeKey), opts.TTL, lease)
+	t.putDeadline(tx, t.schema.RowKey(storeKey), opts, lease)
 	return lease, nil
 }
 
@@ -50,14 +65,15 @@ func (t *Table) leaseForTTL(tx *txn.Tx, storeKey []byte, ttl time.Duration, keys
 	}
 	ctx, db := source.In(tx).Store()
 	pool := &t.stores.Of(db).leases
-	lease := pool.Take(ctx, db, ttl, old.Lease, keys)
+	shared := pool.Take(ctx, db, ttl, old.Lease, keys)
+	lease := shared.ID
 	if old.Lease != 0 && old.Lease != lease {
 		if err := t.releaseLease(tx, t.schema.RowKey(storeKey), lease); err != nil {
 			return 0, err
 		}
 	}
 	if lease != 0 {
-		source.RetryIfLost(tx, pool, lease)
+		source.RetryIfLost(tx, pool, shared)
 		return lease, nil
 	}
 	lease, err = tx.Grant(ttl)

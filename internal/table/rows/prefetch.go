@@ -12,7 +12,7 @@ import (
 )
 
 // prefetchPuts reads ahead for puts of these rows. REQUIRES: the caller is a write to the table (Attempt.Write).
-func (t *Table) prefetchPuts(tx *txn.Tx, rows []EncodedRow, opts PutOptions) error {
+func (t *Table) prefetchPuts(tx *txn.Tx, rows []EncodedRow) error {
 	if !source.Prefetches(tx) {
 		return nil
 	}
@@ -23,7 +23,7 @@ func (t *Table) prefetchPuts(tx *txn.Tx, rows []EncodedRow, opts PutOptions) err
 	var plan source.ReadPlan
 	for _, row := range rows {
 		t.PlanWrite(&plan, c, row.StoreKey, row.Data)
-		if opts.KeepTTL || opts.TTL != 0 || tx.Internal().Leased[string(row.StoreKey)] {
+		if row.Options.KeepTTL || row.Options.expires() || tx.Internal().Leased[string(row.StoreKey)] {
 			rowKey := t.schema.RowKey(row.StoreKey)
 			plan.Keys = append(plan.Keys, row.StoreKey,
 				source.Join(t.schema.Deadlines, rowKey), source.Join(t.schema.TTLs, rowKey))

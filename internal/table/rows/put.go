@@ -18,6 +18,7 @@ import (
 // PutOptions are table.PutOptions, which documents them.
 type PutOptions struct {
 	TTL       time.Duration
+	Deadline  time.Time
 	Lease     model.LeaseID
 	KeepTTL   bool
 	RemoveTTL bool
@@ -25,7 +26,7 @@ type PutOptions struct {
 
 // choices returns the number of options that are set.
 func (o PutOptions) choices() (n int) {
-	for _, set := range [...]bool{o.TTL != 0, o.Lease != 0, o.KeepTTL, o.RemoveTTL} {
+	for _, set := range [...]bool{o.TTL != 0, !o.Deadline.IsZero(), o.Lease != 0, o.KeepTTL, o.RemoveTTL} {
 		if set {
 			n++
 		}
@@ -33,12 +34,25 @@ func (o PutOptions) choices() (n int) {
 	return n
 }
 
+// Or returns o, or other if o sets nothing.
+func (o PutOptions) Or(other PutOptions) PutOptions {
+	if o.choices() == 0 {
+		return other
+	}
+	return o
+}
+
 func (o PutOptions) validate(t *schema.Table) error {
 	if o.choices() > 1 {
-		return t.Invalid("options", errors.New("expected at most one of TTL, Lease, KeepTTL and RemoveTTL"))
+		return t.Invalid("options", errors.New("expected at most one of TTL, Deadline, Lease, KeepTTL and RemoveTTL"))
 	}
 	if o.TTL != 0 {
 		return session.ValidateTTL(o.TTL)
+	}
+	// A stored 0 or -1 often means "never". As a deadline, it would delete the row.
+	if !o.Deadline.IsZero() && (o.Deadline.Unix() <= 0 || time.Until(o.Deadline) > model.MaxLeaseTTL) {
+		return t.Invalid("deadline", fmt.Errorf("expected a time after the Unix epoch and at most 285 years ahead, "+
+			"found %v; use the zero time.Time for no deadline", o.Deadline))
 	}
 	return nil
 }
@@ -98,6 +112,9 @@ func (t *Table) putEncoded(tx *txn.Tx, storeKey, data []byte, opts putRequest) e
 
 // putAdmitted is putEncoded for a program that may write the row.
 func (t *Table) putAdmitted(tx *txn.Tx, c tablecatalog.Catalog, storeKey, data []byte, opts putRequest) error {
+	if opts.hasExpired() { // Nobody could read the row, so it needs no lease, and its unique values may be taken.
+		return t.deleteRow(tx, c, storeKey)
+	}
 	changes, err := t.planIndexes(tx, c, storeKey, data, t.enforceUnique)
 	if err == nil {
 		err = t.replan(tx, c, storeKey, changes, opts.create)

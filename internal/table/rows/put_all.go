@@ -10,13 +10,14 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/txn"
 )
 
-// EncodedRow is a row as the store holds it.
+// EncodedRow is a row as the store holds it, and the options of its put.
 type EncodedRow struct {
 	StoreKey, Data []byte
+	Options        PutOptions
 }
 
 // PutAll puts rows up to the first error, and reads ahead for as many as a transaction can write.
-func (t *Table) PutAll(tx *txn.Tx, rows iter.Seq2[EncodedRow, error], opts PutOptions) error {
+func (t *Table) PutAll(tx *txn.Tx, rows iter.Seq2[EncodedRow, error]) error {
 	if err := tx.Err(); err != nil {
 		return err
 	}
@@ -33,29 +34,29 @@ func (t *Table) PutAll(tx *txn.Tx, rows iter.Seq2[EncodedRow, error], opts PutOp
 			continue
 		}
 		// Only the transaction can tell whether it is too large, because rows may replace each other.
-		if _, err := t.PutRows(tx, waiting, opts); err != nil {
+		if _, err := t.PutRows(tx, waiting); err != nil {
 			return err
 		}
 		waiting = nil
 		size = 0
 	}
-	_, err := t.PutRows(tx, waiting, opts)
+	_, err := t.PutRows(tx, waiting)
 	return err
 }
 
 // PutRows puts rows up to the first that is refused, and returns their number.
 // They are one write to the table, so the transaction's other goroutines wait for all of them.
-func (t *Table) PutRows(tx *txn.Tx, rows []EncodedRow, opts PutOptions) (stored int, _ error) {
+func (t *Table) PutRows(tx *txn.Tx, rows []EncodedRow) (stored int, _ error) {
 	if len(rows) == 0 {
 		return 0, tx.Err()
 	}
 	err := tx.Internal().Write(t.schema.Name, func() error {
-		if err := t.prefetchPuts(tx, rows, opts); err != nil {
+		if err := t.prefetchPuts(tx, rows); err != nil {
 			return err
 		}
 		var shared registration
 		for _, row := range rows {
-			if err := t.putSharing(tx, &shared, row, putRequest{PutOptions: opts}); err != nil {
+			if err := t.putSharing(tx, &shared, row); err != nil {
 				return err
 			}
 			stored++
@@ -73,7 +74,8 @@ type registration struct {
 }
 
 // putSharing is putEncoded for one of many rows, which register only once if they can.
-func (t *Table) putSharing(tx *txn.Tx, shared *registration, row EncodedRow, opts putRequest) (err error) {
+func (t *Table) putSharing(tx *txn.Tx, shared *registration, row EncodedRow) (err error) {
+	opts := putRequest{PutOptions: row.Options}
 	if !t.registersAlike(tx) {
 		return t.putEncoded(tx, row.StoreKey, row.Data, opts)
 	}

@@ -85,12 +85,12 @@ func PutMetadata(tx *txn.Tx, key, value []byte) {
 
 type sharedLease struct {
 	pool *leasepool.Pool
-	id   model.LeaseID
+	leasepool.Lease
 }
 
 // RetryIfLost repeats the transaction if a shared lease no longer exists, as after a restore.
-func RetryIfLost(tx *txn.Tx, pool *leasepool.Pool, id model.LeaseID) {
-	lease := sharedLease{pool, id}
+func RetryIfLost(tx *txn.Tx, pool *leasepool.Pool, shared leasepool.Lease) {
+	lease := sharedLease{pool, shared}
 	attempt, state := lockState(tx)
 	defer attempt.Mu.Unlock()
 	if slices.Contains(state.shared, lease) {
@@ -98,8 +98,12 @@ func RetryIfLost(tx *txn.Tx, pool *leasepool.Pool, id model.LeaseID) {
 	}
 	state.shared = append(state.shared, lease)
 	attempt.LeaseLost = func() bool {
+		// This comes first, because a renewal delays the end of the leases that do exist.
+		if slices.ContainsFunc(state.shared, sharedLease.HasEnded) {
+			return true
+		}
 		for _, lease := range state.shared {
-			if errors.Is(attempt.DB.KeepAlive(attempt.Context, lease.id), model.ErrLeaseNotFound) {
+			if errors.Is(attempt.DB.KeepAlive(attempt.Context, lease.ID), model.ErrLeaseNotFound) {
 				lease.pool.Clear()
 				return true
 			}
