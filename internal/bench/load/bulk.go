@@ -1,9 +1,21 @@
 package load
 
-import "context"
+import (
+	"context"
+	"time"
+)
 
 // Bulk is a capability, not an operation. If a system lists it, its clusters are BulkWriters.
 const Bulk Kind = "bulk"
+
+// BulkExpiring is a capability too. If a system lists it, its clusters are ExpiringLoaders.
+const BulkExpiring Kind = "bulk-expiring"
+
+// ExpiringLoader is a BulkWriter that can give each loaded row a deadline.
+type ExpiringLoader interface {
+	// LoadExpiringRows is LoadRows, and calls deadline once for each row.
+	LoadExpiringRows(ctx context.Context, n int, deadline func() time.Time) (int, error)
+}
 
 // BulkWriter is a Cluster with a table that has three indexes, one of them unique.
 type BulkWriter interface {

@@ -3,6 +3,7 @@ package ours
 import (
 	"context"
 	"fmt"
+	"iter"
 	"math/bits"
 
 	"github.com/ledgerkv/ledgerkv/internal/bench/load"
@@ -41,6 +42,17 @@ func newAccount(number int, state string) (string, account) {
 	}
 }
 
+// loadedAccounts yields the rows of a load.
+func loadedAccounts(n int) iter.Seq2[string, account] {
+	return func(yield func(string, account) bool) {
+		for number := range n {
+			if !yield(newAccount(number, loadedState)) {
+				return
+			}
+		}
+	}
+}
+
 // PrepareRows implements load.BulkWriter.
 func (c *cluster) PrepareRows(ctx context.Context) error {
 	db, err := c.calls.store(ctx, 0)
@@ -56,14 +68,7 @@ func (c *cluster) LoadRows(ctx context.Context, n int) (int, error) {
 	if err != nil {
 		return 0, err
 	}
-	all := func(yield func(string, account) bool) {
-		for number := range n {
-			if !yield(newAccount(number, loadedState)) {
-				return
-			}
-		}
-	}
-	return accounts.On(db).Load(ctx, all, table.BulkOptions{})
+	return accounts.On(db).Load(ctx, loadedAccounts(n), table.BulkOptions{})
 }
 
 // DeleteRows implements load.BulkWriter.

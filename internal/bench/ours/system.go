@@ -61,7 +61,7 @@ func (s *System) Info() load.Info {
 		},
 		Kinds: slices.Concat(benchclient.Kinds, rowKinds, bulkKinds, streamKinds, coordinating, ofEngine,
 			[]load.Kind{indexed.Insert, indexed.Query, indexed.Read, indexed.FollowerRead, load.StoreUpdate, bank.TPCB},
-			[]load.Kind{load.IndexedPut, load.HandlePut},
+			[]load.Kind{load.IndexedPut, load.HandlePut}, expiringKinds,
 			[]load.Kind{indexed.FirstUse, partitions.Produce, partitions.Fetch, partitions.Poll},
 			[]load.Kind{load.Backup, load.Count, load.DeletePrefix, workqueue.Work, workqueue.Wait, workqueue.Retry}),
 		Groups: true, Operable: true, Delays: true,

@@ -21,3 +21,13 @@ func TestBulkReportsBothStepsAndTheOtherWriter(t *testing.T) {
 		require.Positive(t, result.Spread(f).Median, f)
 	}
 }
+
+func TestLoadsReportTheirCostWithAndWithoutTTLs(t *testing.T) {
+	t.Parallel()
+	point := report.Point{Size: 200}
+	for _, w := range tableLoads() {
+		result := report.Result{Runs: []load.Measure{small(t, &w, load.OneNode, []report.Point{point})[point]}}
+		require.Positive(t, result.Spread(report.Duration).Median, w.Name)
+		require.Positive(t, result.Spread(report.AllocPerOp).Median, w.Name)
+	}
+}

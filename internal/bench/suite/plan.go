@@ -103,6 +103,7 @@ func (s *Settings) targetsOf(system string) (targets []report.Target) {
 	if !s.Streams && !s.Backups {
 		targets = withHeadlineTargets(slices.Concat(targets, s.engineTargets(), speedTargets()))
 		targets = slices.Concat(targets, bulkTargets(system, s.Scale), choreTargets(system), topicTargets(s.Scale))
+		targets = append(targets, loadTargets(system, s.Scale)...)
 	}
 	return targets
 }

@@ -131,6 +131,7 @@ func workloads() []workload {
 	all = append(all, reads()...)
 	all = append(all, tables()...)
 	all = append(all, tableBulk(), indexedTable(), firstUseOfTable(), bankWorkload())
+	all = append(all, tableLoads()...)
 	all = append(all, tableReads()...)
 	all = append(all, logs()...)
 	all = append(all, streams()...)
