@@ -379,3 +379,25 @@ func TestARolloutWithVotersNeverRunsTwoFunctions(t *testing.T) {
 		require.GreaterOrEqual(t, all[len(all)-1].node, 3)
 	})
 }
+
+func TestAMoveWaitsForTheFunctionAndEndsTheCall(t *testing.T) {
+	withStandbys(t, kvtest.Options{Voters: 3}, func(t *testing.T, c *standbys) {
+		c.stopping = func(context.Context, *kv.Store) { time.Sleep(time.Second) }
+		spare := c.AddReplicas(1)[0]
+		_, err := c.Host(0).CreateGroup(t.Context(), kv.NewGroup{Name: "shard", Nodes: []string{"n1", "n2", "n3"}})
+		require.NoError(t, err)
+		time.Sleep(time.Second)
+		moved := c.callOn(t.Context(), 0, "shard")
+		time.Sleep(time.Second)
+		c.callOn(t.Context(), 1, "shard")
+
+		to, _ := c.Store(0).Members().Configuration.Find(c.ID(spare))
+		move := kv.MemberChange{Kind: kv.AddLearner, ID: to.ID, Address: to.Address, Promote: true, Replaces: "n1"}
+		_, err = c.Host(1).Store("shard").ChangeMembers(t.Context(), []kv.MemberChange{move}, nil)
+		require.NoError(t, err)
+		time.Sleep(time.Minute)
+		require.Equal(t, 1, c.inTurns(2)[1].node)
+		require.Len(t, moved, 1)
+		require.ErrorIs(t, <-moved, node.ErrGroupDropped)
+	})
+}
