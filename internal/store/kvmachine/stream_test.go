@@ -495,7 +495,7 @@ func TestRevisionsWithoutKeysDoNotDisturbWatches(t *testing.T) {
 	require.NoError(t, err)
 	require.EqualValues(t, 3, batch.Revision)
 	require.Len(t, batch.Events, 1)
-	require.NoError(t, watchHistory{l.Machine}.Previous(batch.Events))
+	require.NoError(t, watchHistory{l.Machine}.Previous(batch.Events, func(*model.Item) bool { return true }))
 	require.Nil(t, l.do(AppendCompact(nil, 3)))
 	got, err := l.Get([]byte("k"), 3)
 	require.NoError(t, err)

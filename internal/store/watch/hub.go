@@ -26,9 +26,9 @@ type History interface {
 	// is at most 1 above the latest revision. If ok is false, asking again for these keys is not worth its cost.
 	// Skip returns the same errors as Since.
 	Skip(since model.Revision, from, to []byte) (next model.Revision, ok bool, err error)
-	// Previous sets the Previous field of each event whose key existed before the change. It returns
-	// the same errors as Since.
-	Previous(events []model.Event) error
+	// Previous sets the Previous field of each event whose key existed before the change. The events are those of one
+	// revision. It passes each item to more, and stops if that returns false. It returns the same errors as Since.
+	Previous(events []model.Event, more func(*model.Item) bool) error
 }
 
 // Hub delivers the changes of a state machine to its watchers.

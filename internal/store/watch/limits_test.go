@@ -34,10 +34,13 @@ type largePast struct {
 	read int
 }
 
-func (p *largePast) Previous(events []model.Event) error {
+func (p *largePast) Previous(events []model.Event, more func(*model.Item) bool) error {
 	for i := range events {
 		events[i].Previous = &p.item
 		p.read++
+		if !more(&p.item) {
+			break
+		}
 	}
 	return nil
 }

@@ -277,7 +277,7 @@ type failingPrevious struct {
 	err error
 }
 
-func (h *failingPrevious) Previous(events []model.Event) error {
+func (h *failingPrevious) Previous(events []model.Event, _ func(*model.Item) bool) error {
 	for i := range events {
 		events[i].Previous = &model.Item{}
 	}

@@ -42,24 +42,19 @@ func revisionLength(events []model.Event) int {
 	return n
 }
 
-// readPrevious sets the previous items of one revision's events and returns their size. It reads
-// them one by one, because their size is not known before.
+// readPrevious sets the previous items of one revision's events and returns their size.
 func readPrevious(history History, events []model.Event) (bytes int, err error) {
-	for i := range events {
-		if err := history.Previous(events[i : i+1]); err != nil {
-			return 0, err
-		}
-		if item := events[i].Previous; item != nil {
-			bytes += kvlimit.ItemOverheadBytes + len(item.Key) + len(item.Value)
-		}
-		if bytes > kvlimit.MaxWatchPreviousBytes {
-			return 0, &model.InvalidError{Field: "previous", Err: model.ErrTooLarge, Problem: fmt.Sprintf(
-				"expected at most %d bytes of previous items in one revision, found more in revision %d; "+
-					"watch that revision without previous values",
-				kvlimit.MaxWatchPreviousBytes, events[i].Item.ModRevision)}
-		}
+	err = history.Previous(events, func(item *model.Item) bool {
+		bytes += kvlimit.ItemOverheadBytes + len(item.Key) + len(item.Value)
+		return bytes <= kvlimit.MaxWatchPreviousBytes
+	})
+	if err == nil && bytes > kvlimit.MaxWatchPreviousBytes {
+		err = &model.InvalidError{Field: "previous", Err: model.ErrTooLarge, Problem: fmt.Sprintf(
+			"expected at most %d bytes of previous items in one revision, found more in revision %d; "+
+				"watch that revision without previous values",
+			kvlimit.MaxWatchPreviousBytes, events[0].Item.ModRevision)}
 	}
-	return bytes, nil
+	return bytes, err
 }
 
 // cutAt ends a batch before its event n, which is the first of a revision.
