@@ -20,11 +20,7 @@ import (
 // handoverWait is how long a handover waits for the function of WhileLeading, from its cancellation.
 const handoverWait = 2 * time.Second
 
-// leadingKey is written before each start of the function. Its mod revision is the token. Because of its prefix and
-// suffix, no undo or restore from a file writes it, and a store with only this key counts as empty.
-const leadingKey = consumerkeys.Prefix + "%leading/~running"
-
-var errLeadingKeyChanged = errors.New("the key " + leadingKey + " was deleted or overwritten")
+var errLeadingKeyChanged = errors.New("the key " + consumerkeys.Leading + " was deleted or overwritten")
 
 // WhileLeading calls lead each time that this replica becomes the store's Raft leader. Call it on every replica of a
 // service of which only one process may be active. It blocks until ctx ends, the store closes or the replica stops.
@@ -121,7 +117,7 @@ func (c *leadingCall) serve(ctx context.Context, tenure *replica.Tenure) error {
 	var over atomic.Bool
 	defer over.Store(true)
 	fence := func() model.Compare {
-		written := model.ModRevision([]byte(leadingKey))
+		written := model.ModRevision([]byte(consumerkeys.Leading))
 		// A restore brings the key back with an earlier token, which must not revive the fence of a former leader.
 		if over.Load() || !tenure.Leads() {
 			return written.Less(0)
@@ -139,7 +135,7 @@ func (c *leadingCall) serve(ctx context.Context, tenure *replica.Tenure) error {
 func (c *leadingCall) writeKey(ctx context.Context) (Revision, error) {
 	// The write is never forwarded, or a deposed replica could fence the function of the real leader.
 	here := replica.AppendOptions{Forward: false}
-	receipt, err := c.store.group.Append(ctx, here, kvmachine.AppendPut(nil, []byte(leadingKey), nil))
+	receipt, err := c.store.group.Append(ctx, here, kvmachine.AppendPut(nil, []byte(consumerkeys.Leading), nil))
 	if err != nil {
 		return 0, err
 	}
@@ -151,15 +147,16 @@ func (c *leadingCall) writeKey(ctx context.Context) (Revision, error) {
 
 // awaitKeyChange blocks until the fence of a token has become false, or can't be checked. It returns the reason.
 func (c *leadingCall) awaitKeyChange(ctx context.Context, token Revision) error {
+	key := []byte(consumerkeys.Leading)
 	for {
-		read, err := c.store.GetWith(ctx, []byte(leadingKey), GetOptions{Level: Local})
+		read, err := c.store.GetWith(ctx, key, GetOptions{Level: Local})
 		if err != nil && !errors.Is(err, ErrNotFound) {
 			return err
 		}
 		if read.Item.ModRevision != token {
 			return errLeadingKeyChanged
 		}
-		next := WatchOptions{From: []byte(leadingKey), To: []byte(leadingKey + "\x00"), Revision: read.Revision + 1}
+		next := WatchOptions{From: key, To: []byte(consumerkeys.Leading + "\x00"), Revision: read.Revision + 1}
 		for _, err := range c.store.Watch(ctx, next) {
 			if err != nil && !errors.Is(err, ErrCompacted) {
 				return err

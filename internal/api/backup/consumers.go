@@ -3,6 +3,7 @@ package backup
 import (
 	"context"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/session/once"
 	"github.com/ledgerkv/ledgerkv/internal/api/streams/consumerkeys"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -19,6 +20,21 @@ func checkEmpty(ctx context.Context, store Store) error {
 		}
 	}
 	return nil
+}
+
+// restartLeading cancels and fences the function of kv.Store.WhileLeading, which then starts again. Otherwise it would
+// keep a token from before the raise, and overwrite restored keys from the state that it has loaded earlier.
+func (r *restore) restartLeading(ctx context.Context) error {
+	err := r.step(ctx, func(ctx context.Context) error {
+		return once.RetryUncertain(ctx, func() error {
+			_, err := r.store.Delete(ctx, []byte(consumerkeys.Leading))
+			return err
+		})
+	})
+	if err != nil && r.opts.Refused(err) { // The caller may have rights on the file's keys only.
+		return nil
+	}
+	return err
 }
 
 // findLostConsumers sets r.lost and r.result.ParkedOmitted.

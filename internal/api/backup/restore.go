@@ -198,6 +198,9 @@ func (r *restore) from(ctx context.Context, s *source) error {
 	if err == nil {
 		err = r.raise(ctx, &all)
 	}
+	if err == nil {
+		err = r.restartLeading(ctx)
+	}
 	if err != nil {
 		return fmt.Errorf("nothing was restored: %w", err)
 	}
@@ -215,7 +218,10 @@ func (r *restore) from(ctx context.Context, s *source) error {
 		if err := r.putOthers(ctx, s, &all); err != nil {
 			return err
 		}
-		return r.finishTables(ctx, &all)
+		if err := r.finishTables(ctx, &all); err != nil {
+			return err
+		}
+		return r.restartLeading(ctx)
 	}
 	err = r.withAccess(ctx, all.access, func() error { return r.withLeases(ctx, all.leases, putKeys) })
 	if tooLarge {

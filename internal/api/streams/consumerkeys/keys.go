@@ -17,6 +17,11 @@ import (
 // Prefix begins every key of a consumer.
 const Prefix = "@consumers/"
 
+// Leading is the key that kv.Store.WhileLeading writes before each start of its function. Its mod revision is the
+// token. Because of its prefix and suffix, no undo or restore from a file writes it, and such a restore ignores it when
+// it checks that the store is empty.
+const Leading = Prefix + "%leading/~running"
+
 // These headers delay a message for workers: by a Go duration from its Time, or until a time in RFC 3339.
 const (
 	AfterHeader = "@ledgerkv/delay"
