@@ -18,6 +18,7 @@ func (c *Core) handleLeaderMessage(m *Message, entries []Entry) error {
 		c.handleAppend(m, entries, configs)
 	case MsgHeartbeat:
 		c.leaderBase = max(c.leaderBase, m.Prev.Index)
+		c.forgetVolunteerPause()
 		if c.lacksAcknowledged(m) {
 			c.handleLostEntries(m)
 			return nil

@@ -198,7 +198,7 @@ func (c *Core) handleHeartbeatResp(p *peer, m *Message) error {
 	p.lastContact = c.now
 	p.roundTrip = min(max(c.now.Sub(m.SentAt), 0), c.cfg.ElectionTimeout)
 	c.handlePeerSpace(p, m.Reject)
-	p.willing = m.Commit == volunteersToLead
+	c.noteWilling(p, m.Commit == volunteersToLead)
 	p.declines = m.Commit == declinesLeadership
 	if p.declines {
 		p.declinedAt = c.now

@@ -68,6 +68,8 @@ type PeerStatus struct {
 	Heard Monotonic
 	// Full is true if the peer reports that it has no disk space for entries.
 	Full bool
+	// Volunteer is true if the peer is a voter that has caught up and is willing to lead; see [Core.Volunteer].
+	Volunteer bool
 }
 
 // Configuration returns the active configuration and the ID of the entry that contains it. The
@@ -100,7 +102,7 @@ func (c *Core) Status() Status {
 		s.Peers = append(s.Peers, PeerStatus{
 			ID: p.ID, State: p.state, Match: p.match, Next: p.next,
 			InflightMessages: len(p.inflight.appends), InflightBytes: p.inflight.bytes,
-			Heard: p.lastContact, Full: p.noSpace,
+			Heard: p.lastContact, Full: p.noSpace, Volunteer: c.mayTakeOver(p),
 		})
 	}
 	return s

@@ -11,6 +11,9 @@ const volunteersToLead Index = 2
 // maxVolunteerPause limits the pause between two transfers to volunteers, in election timeouts.
 const maxVolunteerPause = 16
 
+// lastingSuccession is the time after which a transfer to a volunteer counts as a success, in election timeouts.
+const lastingSuccession = 4
+
 // volunteer is what [Core.Volunteer] has reported. It lasts across terms.
 type volunteer struct {
 	willing, working bool
@@ -58,6 +61,24 @@ func (c *Core) resumeTransfer() {
 	c.transfer.forPriority = held.forPriority
 }
 
+// noteWilling records whether a peer is a volunteer.
+func (c *Core) noteWilling(p *peer, willing bool) {
+	if willing && !p.willing {
+		c.recordActivity() // The same answer may agree to stop the heartbeats, and a quiet leader hands over to nobody.
+	}
+	p.willing = willing
+}
+
+// forgetVolunteerPause lets a follower hand over at once the next time that it leads, if its last successor has lasted.
+func (c *Core) forgetVolunteerPause() {
+	if c.now.Sub(c.volunteer.triedAt) > lastingSuccession*c.cfg.ElectionTimeout {
+		c.volunteer.pause = 0
+	}
+}
+
+// mayTakeOver reports whether a peer is a willing voter that has caught up.
+func (c *Core) mayTakeOver(p *peer) bool { return p.willing && p.Voter && c.steadySuccessor(p) }
+
 // willingness ranks a volunteer above any other peer.
 func willingness(p *peer) int {
 	if p.willing {
@@ -73,7 +94,7 @@ func (c *Core) bestVolunteer() *peer {
 	}
 	var best *peer
 	for _, p := range c.peers {
-		if p.willing && p.Voter && c.steadySuccessor(p) && (best == nil || p.Priority > best.Priority) {
+		if c.mayTakeOver(p) && (best == nil || p.Priority > best.Priority) {
 			best = p
 		}
 	}

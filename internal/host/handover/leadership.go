@@ -77,14 +77,13 @@ func LongestRoundTrip(n *instance.Node) (longest time.Duration) {
 	return longest
 }
 
-// successors returns the connected voters of a group that this node leads, sorted by the length of
-// their logs and then by how recently they responded. It includes voters that have acknowledged
-// nothing, as this node may have only just become the leader. It is empty when this node doesn't
-// lead.
+// successors returns the connected voters of a group that this node leads, in the order of replica.CompareSuccessors.
+// It includes voters that have acknowledged nothing, as this node may have only just become the leader. It is empty
+// when this node doesn't lead.
 func successors(s replica.Status, links []node.PeerState) []node.NodeID {
 	peers := slices.Clone(s.Peers) // only a leader has them
 	slices.SortStableFunc(peers, func(a, b raft.PeerStatus) int {
-		return cmp.Or(cmp.Compare(b.Match, a.Match), cmp.Compare(b.Heard, a.Heard))
+		return cmp.Or(replica.CompareSuccessors(a, b), cmp.Compare(b.Heard, a.Heard))
 	})
 	var voters []node.NodeID
 	for _, peer := range peers {

@@ -259,7 +259,7 @@ func (c *Loop) spareLeader(l replica.Leadership, s *catalog.State, step catalog.
 	for i, p := range status.Peers {
 		x := s.Node(p.ID)
 		stays := members.IsVoter(p.ID) && slices.Contains(voters, p.ID) && x.Stays() && !x.Leaving
-		if stays && c.node.Links.Reaches(p.ID) && (next == nil || p.Match > next.Match) {
+		if stays && c.node.Links.Reaches(p.ID) && (next == nil || replica.CompareSuccessors(p, *next) < 0) {
 			next = &status.Peers[i]
 		}
 	}

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -34,6 +35,19 @@ func (r *Replica) setWilling(willing bool) {
 	if r.volunteer.willing.Swap(willing) != willing {
 		r.raftLoop.work.Add(r)
 		r.Node.events.Changed() // The plan for the leaders leaves a volunteer alone.
+	}
+}
+
+// CompareSuccessors sorts the better successor of a leader first. That is a volunteer, because another voter would hand
+// the leadership on, or back. Otherwise it is the one with the longer log.
+func CompareSuccessors(a, b raft.PeerStatus) int {
+	switch {
+	case a.Volunteer == b.Volunteer:
+		return cmp.Compare(b.Match, a.Match)
+	case a.Volunteer:
+		return -1
+	default:
+		return 1
 	}
 }
 

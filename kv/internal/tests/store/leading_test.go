@@ -297,6 +297,65 @@ func TestASecondCallOnAReplicaWaitsForTheFirst(t *testing.T) {
 	})
 }
 
+func TestARestoreFromAFileRestartsTheFunctionWithAHigherToken(t *testing.T) {
+	var file bytes.Buffer
+	var lost coord.Token
+	withStandbys(t, kvtest.Options{}, func(t *testing.T, c *standbys) {
+		_, err := c.Store(0).RaiseRevision(t.Context(), 1000)
+		require.NoError(t, err)
+		c.call(0)
+		lost = c.inTurns(1)[0].token
+		require.True(t, commitsWith(t, c.Store(0), c.inTurns(1)[0].fence))
+		require.NoError(t, c.Store(0).Backup(t.Context(), &file))
+	})
+	withStandbys(t, kvtest.Options{}, func(t *testing.T, c *standbys) {
+		time.Sleep(time.Hour) // Each bubble's clock starts at the same time.
+		c.call(0)
+		require.NoError(t, kv.Restore(t.Context(), c.Store(1), &file, kv.RestoreOptions{}))
+		restored, err := c.Store(1).Get(t.Context(), b("fenced"))
+		require.NoError(t, err)
+		time.Sleep(time.Second)
+		all := c.inTurns(len(c.activations()))
+		require.Greater(t, all[len(all)-1].token, max(lost, restored.ModRevision))
+		require.False(t, commitsWith(t, c.Store(1), all[0].fence))
+	})
+}
+
+func TestAHandOverGoesStraightToTheOtherCaller(t *testing.T) {
+	for standby := 1; standby <= 2; standby++ {
+		withStandbys(t, kvtest.Options{}, func(t *testing.T, c *standbys) {
+			c.call(0)
+			c.call(standby)
+			c.Host(0).HandOver(t.Context())
+			time.Sleep(time.Minute)
+			require.Equal(t, standby, c.inTurns(2)[1].node)
+		})
+	}
+}
+
+func TestEachLaterHandoverToTheOnlyCallerIsAsFastAsTheFirst(t *testing.T) {
+	withStandbys(t, kvtest.Options{}, func(t *testing.T, c *standbys) {
+		c.call(0)
+		for n := 2; n < 10; n++ {
+			require.NoError(t, c.Store(0).Transfer(t.Context(), "n2"))
+			time.Sleep(500 * time.Millisecond)
+			require.Equal(t, 0, c.inTurns(n)[n-1].node)
+			time.Sleep(3 * time.Second)
+		}
+	})
+}
+
+func TestACallerTakesOverWhileTheGroupGoesQuiet(t *testing.T) {
+	for idle := 9900 * time.Millisecond; idle < 10200*time.Millisecond; idle += 30 * time.Millisecond {
+		withStandbys(t, kvtest.Options{}, func(t *testing.T, c *standbys) {
+			require.NoError(t, c.Store(0).Transfer(t.Context(), "n1"))
+			time.Sleep(idle)
+			c.call(2)
+			require.Equal(t, 2, c.inTurns(1)[0].node, "after %v", idle)
+		})
+	}
+}
+
 func TestTheFunctionRestartsOnlyIfItsFenceBreaks(t *testing.T) {
 	withStandbys(t, kvtest.Options{}, func(t *testing.T, c *standbys) {
 		store := c.Store(1)
