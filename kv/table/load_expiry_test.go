@@ -110,6 +110,18 @@ func TestALoadSharesLeasesAndGrantsThemTogether(t *testing.T) {
 	})
 }
 
+func TestALoadInSmallBatchesSharesLeasesToo(t *testing.T) {
+	onStore(t, func(t *testing.T, ctx context.Context, store *kv.Store) {
+		p := loadedPeople(t, store, 0)
+		expiry := everyStep(time.Now().Add(100*time.Hour), time.Minute)
+		_, err := p.On(store).LoadWith(ctx, persons(200), expiry, table.BulkOptions{BatchRows: 4})
+		require.NoError(t, err)
+		leases, err := store.Leases(ctx)
+		require.NoError(t, err)
+		require.Less(t, len(leases), 32, "16 rows have their own, and the others span about six slots")
+	})
+}
+
 func TestALoadTreatsExistingAndRepeatedRowsLikePuts(t *testing.T) {
 	onEachDB(t, func(t *testing.T, ctx context.Context, db kv.DB) {
 		p := loadedPeople(t, db, 4)

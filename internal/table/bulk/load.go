@@ -29,6 +29,8 @@ type loader struct {
 	db    model.DB
 	// waiting has the rows that are taken from the sequence and not yet stored.
 	waiting []rows.EncodedRow
+	// expiring counts the stored rows that have needed a lease.
+	expiring int
 }
 
 func (l *loader) load(ctx context.Context, rows iter.Seq2[rows.EncodedRow, error]) error {
@@ -72,7 +74,8 @@ func (l *loader) store(ctx context.Context, raiseCounter bool) error {
 	var refusal error
 	err := source.InBatches(ctx, l.db, len(l.waiting), func(tx *txn.Tx, limit *source.BatchLimit) (more bool, _ error) {
 		batch := l.waiting[:min(limit.Size, len(l.waiting))]
-		if err := l.table.rows.GrantLeases(tx, batch); err != nil {
+		expiring, err := l.table.rows.GrantLeases(tx, batch, l.expiring)
+		if err != nil {
 			return false, err
 		}
 		var stored int
@@ -87,6 +90,7 @@ func (l *loader) store(ctx context.Context, raiseCounter bool) error {
 		}
 		tx.OnCommit(func(model.Revision) {
 			l.waiting = slices.Delete(l.waiting, 0, stored)
+			l.expiring += expiring
 			l.Committed(stored)
 		})
 		return refusal == nil && stored < len(l.waiting), nil

@@ -27,10 +27,11 @@ type grant struct {
 	id   model.LeaseID
 }
 
-// Prepare lets rows with these TTLs share leases from the first row on, and grants those together. A few rows are
-// left to Take, which gives them leases of their own.
-func (p *Pool) Prepare(ctx context.Context, db model.DB, ttls []time.Duration) error {
-	if len(ttls) <= shareAfter {
+// Prepare lets rows with these TTLs share leases from the first row on, and grants those together. earlier is
+// the number of such rows that the same load has stored. A load of a few rows is left to Take, which gives them leases
+// of their own.
+func (p *Pool) Prepare(ctx context.Context, db model.DB, ttls []time.Duration, earlier int) error {
+	if earlier+len(ttls) <= shareAfter {
 		return nil
 	}
 	grants := p.missing(ttls)

@@ -14,6 +14,7 @@ import (
 // A row with a TTL has a deadline and a lease. The deadline is a wall-clock time, and only hides the
 // row. The lease counts the time that the store has been running, and deletes the row. So downtime
 // does not prolong a TTL, and a wrong clock deletes nothing, although it lets Create replace the row.
+// A Deadline is different: only the writer's clock can turn it into a TTL.
 
 // expires reports whether the options set a deadline, directly or by a TTL.
 func (o PutOptions) expires() bool { return o.TTL != 0 || !o.Deadline.IsZero() }

@@ -9,8 +9,9 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/txn"
 )
 
-// GrantLeases prepares the shared leases that puts of these rows will take, so that those need no grant each.
-func (t *Table) GrantLeases(tx *txn.Tx, rows []EncodedRow) error {
+// GrantLeases prepares the shared leases that puts of these rows will take, so that those need no grant each. It
+// returns the number of rows that need a lease. earlier is the sum of those numbers for the load's previous batches.
+func (t *Table) GrantLeases(tx *txn.Tx, rows []EncodedRow, earlier int) (int, error) {
 	var ttls []time.Duration
 	for _, row := range rows {
 		if row.Options.expires() && !row.Options.hasExpired() {
@@ -18,10 +19,10 @@ func (t *Table) GrantLeases(tx *txn.Tx, rows []EncodedRow) error {
 		}
 	}
 	if len(ttls) == 0 {
-		return nil
+		return 0, nil
 	}
 	ctx, db := source.In(tx).Store()
-	return t.stores.Of(db).leases.Prepare(ctx, db, ttls)
+	return len(ttls), t.stores.Of(db).leases.Prepare(ctx, db, ttls, earlier)
 }
 
 // leaseFor returns the lease of a row that is being put, and releases its previous one.
