@@ -108,9 +108,12 @@ func TestAMoveCanBeInterruptedAndRepeated(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, "paid", team.Plan, "a complete move is not repeated")
 	})
+
+	edit(t, file, "users", map[string]string{"u001": ""})
+	require.ErrorContains(t, moveFile(t.Context(), file, dir), "has changed since it was moved")
 }
 
-func TestAMoveRefusesAFileThatIsInUseOrLacksABucket(t *testing.T) {
+func TestAMoveRefusesAFileThatIsInUseOrHasOtherBuckets(t *testing.T) {
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "old.db")
 	require.ErrorIs(t, moveFile(t.Context(), file, t.TempDir()), os.ErrNotExist)
@@ -119,6 +122,8 @@ func TestAMoveRefusesAFileThatIsInUseOrLacksABucket(t *testing.T) {
 	require.ErrorContains(t, moveFile(t.Context(), file, t.TempDir()), "needs the old service to be stopped")
 	require.NoError(t, running.Close())
 	require.ErrorContains(t, moveFile(t.Context(), file, t.TempDir()), `no bucket "users"`)
+	edit(t, file, "invoices", map[string]string{"i1": "{}"})
+	require.ErrorContains(t, moveFile(t.Context(), file, t.TempDir()), `a bucket "invoices"`)
 }
 
 // replica has the settings of one process.

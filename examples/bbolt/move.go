@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"log"
+	"slices"
+	"strconv"
 	"time"
 
 	bolt "go.etcd.io/bbolt"
@@ -24,7 +26,7 @@ var (
 	teams = table.New[string, Team]("teams")
 )
 
-// moved is the key that marks a complete move.
+// moved is the key that marks a complete move. Its value is the ID of the file's last transaction.
 var moved = []byte("moved-from-bbolt")
 
 // moveFile moves a bbolt file into the store in dir. That node has no port and locks its directory, so nothing else
@@ -44,8 +46,16 @@ func moveFile(ctx context.Context, file, dir string) (err error) {
 }
 
 func move(ctx context.Context, tx *bolt.Tx, db kv.DB) error {
-	if _, err := db.Get(ctx, moved); !errors.Is(err, kv.ErrNotFound) {
+	version := strconv.Itoa(tx.ID())
+	mark, err := db.Get(ctx, moved)
+	if err == nil && string(mark.Value) != version {
+		return errors.New("the file has changed since it was moved; move it into a new directory")
+	}
+	if !errors.Is(err, kv.ErrNotFound) {
 		return err // nil after a complete move, whose rows may have changed since
+	}
+	if err := requireOnly(tx, "users", "teams"); err != nil {
+		return err
 	}
 	if err := load(ctx, tx, "users", db, users); err != nil {
 		return err
@@ -53,8 +63,18 @@ func move(ctx context.Context, tx *bolt.Tx, db kv.DB) error {
 	if err := load(ctx, tx, "teams", db, teams); err != nil {
 		return err
 	}
-	_, err := db.Put(ctx, moved, nil)
+	_, err = db.Put(ctx, moved, []byte(version))
 	return err
+}
+
+// requireOnly refuses a file with other buckets, which the move would lose.
+func requireOnly(tx *bolt.Tx, known ...string) error {
+	return tx.ForEach(func(name []byte, _ *bolt.Bucket) error {
+		if !slices.Contains(known, string(name)) {
+			return fmt.Errorf("the file has a bucket %q, for which this program has no table", name)
+		}
+		return nil
+	})
 }
 
 // load replaces a table's rows with the JSON values of a bucket.
