@@ -42,9 +42,10 @@ func TestTableRowsAreSelectedAndCountedByTheirFields(t *testing.T) {
 		}
 		for conditions, want := range map[string]string{
 			"state=open": "01", "state=open|Paid=true": "1", "state=a=b c": "2", `state="a=b\x20c"`: "2", "state=": "",
-			"Serial=9007199254740993": "1", "Serial=7.0": "2", `Serial="7"`: "", "Weight=0.1": "0",
+			"Serial=9007199254740993": "1", "Serial=7.0": "2", `Serial="7"`: "2", "Weight=0.1": "0",
 			"Sent=2026-01-02T04:00:00+01:00": "2", "Note=null": "012", `Note="null"`: "0", "To.City=Oslo": "2",
 			"Items.Name=ink": "0", "Items[].Price=2": "0", "Labels.a.b.Name=x": "1", "Extra.n=1": "2",
+			"state==open": "01", "state = 'a=b c'": "2", "Paid=True": "1", "Sent=2026-01-02": "2",
 		} {
 			args := []string{"table", "rows", name}
 			for c := range strings.SplitSeq(conditions, "|") {
@@ -59,7 +60,8 @@ func TestTableRowsAreSelectedAndCountedByTheirFields(t *testing.T) {
 		for condition, want := range map[string]string{
 			"State=open": `has no field "State"; it has [`, "To.Town=x": `"To.City"`, "state.x=1": "has no field",
 			"state": "expected FIELD=VALUE", `state="x`: "quoted Go string", "Labels.z.Name=x": "none of the rows",
-			"state=" + strings.Repeat("x", 4096): "at most 4096 bytes",
+			"state=" + strings.Repeat("x", 4096): "at most 4096 bytes", "Serial>=7": `unknown operator ">="`,
+			"Paid=yes": "expected true or false", "Extra.n=one": "expected a number",
 		} {
 			r := s.run("table", "rows", name, "--count", "--where", condition)
 			require.Equal(t, cli.ExitMisuse, r.status, condition)
@@ -72,6 +74,11 @@ func TestTableRowsAreSelectedAndCountedByTheirFields(t *testing.T) {
 	require.Equal(t, "2\n", s.good("table", "rows", "items", "--count", "--index", "price", "--from", "0"))
 	require.Contains(t, s.good("table", "rows", "packed", "--count", "-o", "json"), `"count":3}`)
 	require.Equal(t, cli.ExitMisuse, s.run("table", "rows", "packed", "--count", "--limit", "1").status)
+
+	doubtful := s.run("table", "rows", "packed", "--count", "--where", "state=open Paid=true")
+	require.Zero(t, doubtful.status)
+	require.Equal(t, "0\n", doubtful.out)
+	require.Contains(t, doubtful.err, "a condition is one FIELD=VALUE")
 
 	first := s.run("table", "rows", "packed", "--where", "Paid=false", "--limit", "1")
 	_, cursor, _ := strings.Cut(strings.TrimSpace(first.err), "--after ")

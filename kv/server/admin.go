@@ -59,7 +59,7 @@ func (s *Server) adminRoutes(onLoopback func(*http.Request) bool) map[string]htt
 	checkProfiles := func(r *http.Request) (int, error) { return s.checkProfiles(r, onLoopback(r)) }
 	routes[profiles.Path] = s.guard("profiles", checkProfiles, monitor.VerbProfile, s.profilePages)
 	for path, page := range map[string]func(http.ResponseWriter, *http.Request, rights.Sight){
-		"/{$}": s.overview.ServePage, "/cluster": s.overview.ServeJSON, "/status": s.statusPage,
+		"/{$}": s.clusterPage, "/cluster": s.overview.ServeJSON, "/status": s.statusPage,
 	} {
 		routes["GET "+path] = func(w http.ResponseWriter, r *http.Request) {
 			sight, status, refusal := s.checkStatus(r)
@@ -97,6 +97,10 @@ func (s *Server) dataPages(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	s.console.ServeHTTP(w, r)
+}
+
+func (s *Server) clusterPage(w http.ResponseWriter, r *http.Request, sight rights.Sight) {
+	s.overview.ServePage(w, r, sight, s.console.ClusterFrame(r))
 }
 
 func (s *Server) statusPage(w http.ResponseWriter, r *http.Request, sight rights.Sight) {

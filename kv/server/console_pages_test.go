@@ -234,7 +234,7 @@ func TestStreamsAreListedWithTheirDeadLetters(t *testing.T) {
 		s.addDeadLetters("d", fmt.Sprint("sender", i), 1)
 	}
 	column := func() []string {
-		return find(s.get(http.StatusOK, "/console/streams"), `>(\w+)(?:</\w+>)?<td class="number">unlimited`)
+		return find(s.get(http.StatusOK, "/console/streams"), `>(\w+)(?:</\w+>)?<td[^>]*>unlimited`)
 	}
 	require.Equal(t, []string{"9", "0", "4", "unknown"}, column(), "d has too many consumers")
 	require.Regexp(t, `/console/consumers\?[^"]*name=a[^"]*">9<`, s.get(http.StatusOK, "/console/streams"))

@@ -67,8 +67,8 @@ func TestTableRowsAreFilteredAndCounted(t *testing.T) {
 	page := s.get(http.StatusOK, users+"&count=true&where=Tag=<i>1")
 	require.Contains(t, page, "<b>10 rows</b>")
 	require.NotContains(t, page, "<i>")
-	page = s.get(http.StatusBadRequest, users+"&where=<i>=1")
-	require.Contains(t, page, "has no field")
+	page = s.get(http.StatusBadRequest, users+"&where=<i>a=1")
+	require.Regexp(t, `(?s)name="where" value="&lt;i&gt;a=1".*has no field`, page)
 	require.NotContains(t, page, "<i>")
 
 	// A page stops after its share of bytes, and the next one continues its count.
@@ -83,10 +83,18 @@ func TestTableRowsAreFilteredAndCounted(t *testing.T) {
 	page = s.get(http.StatusOK, html.UnescapeString(next))
 	require.Contains(t, page, "<b>40 rows</b>")
 	require.Contains(t, page, "can't be decoded: 1.")
-	page = s.get(http.StatusOK, "/console/table?name=large&where=<i>=x")
+	page = s.get(http.StatusOK, "/console/table?name=large&where=<i>a=x")
 	require.Contains(t, page, "none of the rows that were read has the field")
 	require.Contains(t, page, "The later rows have not been searched yet")
+	require.Equal(t, find(page, `rel="next" href="([^"]+)"`), find(page, `data-more="([^"]+)"`))
 	require.NotContains(t, page, "<i>")
+	require.NotContains(t, s.get(http.StatusOK, users), "data-more", "a full page waits for the viewer")
+
+	// A field that an earlier page has seen is not reported as unknown.
+	s.apply(model.Put([]byte("large/row/00"), []byte(`{"Rare":1}`)))
+	_, last := s.walk("/console/table?name=large&where=Rare=2", "next")
+	require.Contains(t, last, "after=")
+	require.NotContains(t, s.get(http.StatusOK, last), `id="mistake"`)
 }
 
 func TestTablePagesObeyRights(t *testing.T) {

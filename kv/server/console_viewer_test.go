@@ -171,6 +171,9 @@ func TestSessions(t *testing.T) {
 	}
 	require.Equal(t, http.StatusSeeOther, s.signIn("alice", "correct horse"))
 	s.get(http.StatusOK, "/console/keys")
+	for _, page := range []string{"/", "/console/keys", "/console/nothing", "/console/backups"} {
+		require.Regexp(t, "alice.*Sign out", s.request(page, nil).Body.String(), page)
+	}
 	s.request("/console/signout", url.Values{})
 	s.get(http.StatusUnauthorized, "/console/keys") // with the old cookie
 

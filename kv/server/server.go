@@ -127,7 +127,7 @@ func New(opts Options) (*Server, error) {
 func (s *Server) overviewOptions() overview.Options {
 	return overview.Options{
 		Cluster: s.opts.Cluster, Node: string(s.opts.id), Members: s.overviewMembers, Status: s.Report,
-		Tables: s.tables, TLS: s.opts.TLS, Console: s.opts.AdminAccess.showsData(),
+		Tables: s.tables, TLS: s.opts.TLS,
 		Allowance: s.distanceAllowance, Pass: s.passFor,
 	}
 }

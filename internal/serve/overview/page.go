@@ -22,11 +22,11 @@ var page = template.Must(web.Templates().New("page").Funcs(template.FuncMap{
 // ServePage serves the cluster page. With the query parameter "all", the page adds a table of all
 // replicas and does not shorten long lists. With "part=main", the response has only the page's main
 // content.
-func (w *Watcher) ServePage(out http.ResponseWriter, r *http.Request, sight rights.Sight) {
+func (w *Watcher) ServePage(out http.ResponseWriter, r *http.Request, sight rights.Sight, frame web.Frame) {
 	c := w.Look(r.Context())
 	c.limitTo(sight)
 	v := newView(c, r.URL.Query().Has("all"))
-	v.Frame = web.NewFrame("cluster", w.opts.Console)
+	v.Frame = frame
 	var b bytes.Buffer
 	name := "page"
 	if r.URL.Query().Get("part") == "main" {

@@ -42,8 +42,6 @@ func (m *Member) heard() bool { return m.Linked && m.Connected && m.Silent < sil
 type Options struct {
 	// Cluster is the cluster's name. Node is the ID of the local node, which runs the Watcher.
 	Cluster, Node string
-	// Console makes the cluster page link to the data browser under /console/.
-	Console bool
 	// Members returns the nodes of the cluster. It must not block.
 	Members func() []Member
 	// Allowance returns the time that distance adds to a poll. It must not block, and may be nil.

@@ -169,7 +169,9 @@ the index value, which then comes first on each line.
 
 --where keeps the rows in which a field has a value. It reads all selected rows, so narrow them by
 key or index in a large table. Name a field as the JSON does, and a nested one as address.city. In a
-list, any element may match. A value in double quotes is a Go string, and matches only strings.
+list, any element may match. The value is read as the field's type. For a time, 2026-01-02 matches
+that day and "2026-01-02 15:04" that minute, in UTC unless you add a zone. Quotes and spaces around a
+value are dropped. To keep them, or a leading =, write a Go string: --where 'Name="=1"'.
 
 A row that is not decoded is printed as a quoted Go string. That is normal for a custom codec. A
 damaged row is also reported, and the command fails after it has printed the other rows.

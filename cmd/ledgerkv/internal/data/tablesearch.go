@@ -55,12 +55,16 @@ func (s *rowSearch) matches(ctx context.Context) iter.Seq2[tableview.Row, error]
 	}
 }
 
-// doubt returns why the result may not be what was asked for, or nil.
+// doubt returns why the result may not be what was asked for, or nil. It only warns of a filter that may be right.
 func (s *rowSearch) doubt() error {
 	if s.undecided > 0 {
 		return fmt.Errorf("%d of the %d rows could not be decoded, and were left out", s.undecided, s.read)
 	}
-	return s.filter.Unseen()
+	if err := s.filter.Mistake(); err != nil {
+		return err
+	}
+	warnOfTable(s.warnings, s.table.Name, s.filter.Hint())
+	return nil
 }
 
 // printCount prints the number of matching rows.
@@ -74,7 +78,7 @@ func (s *rowSearch) printCount(ctx context.Context, w io.Writer, format output.F
 			count++
 		}
 	}
-	if err := s.filter.Unseen(); err != nil {
+	if err := s.filter.Mistake(); err != nil {
 		return err
 	}
 	var err error

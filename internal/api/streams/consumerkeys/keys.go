@@ -41,6 +41,9 @@ const PausedName = "is-paused"
 // BodyDir follows a consumer's prefix in the keys that hold copies of messages.
 const BodyDir = "work/body/"
 
+// DeadDir follows a consumer's prefix in the keys of dead letters, which end with their IDs in 16 hexadecimal digits.
+const DeadDir = "work/dead/"
+
 // IsBody reports whether a key holds a part of a copied message.
 func IsBody(key []byte) bool {
 	return Has(key) && bytes.HasPrefix(key[len(consumerPrefix.Find(key)):], []byte(BodyDir))

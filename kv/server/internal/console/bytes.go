@@ -16,6 +16,8 @@ import (
 const (
 	// shortBytes is how much a table shows of a key or a value.
 	shortBytes = 160
+	// errorBytes is how much package stream stores of an error, and how much a list shows of any.
+	errorBytes = 1 << 10
 	// maxIndent is the depth beyond which JSON is not indented any further.
 	maxIndent = 20
 )
@@ -86,6 +88,25 @@ func shortHTML(name any) template.HTML {
 	}
 	head, tail := runeStart(b, shortBytes/2), runeStart(b, len(b)-shortBytes/2)
 	return nameHTML(b[:head]) + `<span class="escape">…</span>` + nameHTML(b[tail:])
+}
+
+// failureHTML returns an error for a table: the beginning of a long one, which opens to the whole text.
+func failureHTML(text string) template.HTML {
+	if len(text) <= shortBytes {
+		return wholeFailureHTML(text)
+	}
+	return `<details><summary><span class="beginning">` + beginningHTML([]byte(text), shortBytes) + " </span>" +
+		`<span class="opener">whole error</span></summary>` + wholeFailureHTML(text) + "</details>"
+}
+
+// wholeFailureHTML returns up to errorBytes of an error.
+func wholeFailureHTML(text string) template.HTML {
+	b := []byte(text)
+	whole := `<span class="bytes">` + textHTML(b[:runeStart(b, errorBytes)]) + "</span>"
+	if len(b) > errorBytes-utf8.UTFMax { // A stored error is a little shorter if its cut has split a character.
+		whole += ` <span class="quiet">An error is cut after 1 KiB.</span>`
+	}
+	return whole
 }
 
 // runeStart returns the last index up to i that does not split a character.

@@ -78,6 +78,9 @@ func (l *changeList) search(ctx context.Context, g service.Group) error {
 		}
 	}
 	l.close(l.v, rest, skip, "prefix", l.Prefix)
+	if !l.v.Live && len(l.Rows) == 0 {
+		l.v.More = l.Older
+	}
 	return nil
 }
 

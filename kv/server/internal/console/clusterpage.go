@@ -22,6 +22,13 @@ func (h Handler) Session(r *http.Request) (_ rpc.Credentials, found bool) {
 	return h.c.sessions.find(r)
 }
 
+// ClusterFrame returns the frame of the cluster page, which names the viewer as the other pages do.
+func (h Handler) ClusterFrame(r *http.Request) web.Frame {
+	frame := web.NewFrame("cluster", h.c.Data)
+	frame.User, frame.SignOut = h.c.viewer(r)
+	return frame
+}
+
 // OfferSignIn answers a request for the cluster page with the sign-in form. If the viewer could not
 // sign in, it sends nothing and returns false.
 func (h Handler) OfferSignIn(w http.ResponseWriter, r *http.Request) bool {

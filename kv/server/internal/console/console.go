@@ -92,6 +92,7 @@ var pages = map[string]struct {
 	"stream":    {"streams", (*visit).stream},
 	"consumers": {"streams", (*visit).consumers},
 	"jobs":      {"streams", (*visit).jobs},
+	"dead":      {"streams", (*visit).dead},
 	"message":   {"streams", (*visit).message},
 	"logs":      {"logs", (*visit).logs},
 	"log":       {"logs", (*visit).log},
@@ -118,6 +119,8 @@ type visit struct {
 	Stale bool
 	// Live reports that the page follows new data.
 	Live bool
+	// More is the address at which the page's script continues a count or a search that has reached a limit.
+	More string
 	Body any
 
 	c      *console
@@ -129,6 +132,8 @@ type visit struct {
 	admins map[string]string
 	// invalid is the first problem with the query.
 	invalid error
+	// status is that of a page that has loaded, or 0 for 200.
+	status int
 }
 
 func (c *console) serve(w http.ResponseWriter, r *http.Request) {
@@ -153,10 +158,12 @@ func (c *console) serve(w http.ResponseWriter, r *http.Request) {
 		http.Redirect(w, r, c.home(), http.StatusSeeOther)
 	case r.Method != http.MethodGet && r.Method != http.MethodHead:
 		w.Header().Set("Allow", "GET, HEAD")
+		v.User, v.SignOut = c.viewer(r)
 		v.problem(w, http.StatusMethodNotAllowed, "Not allowed", "The console is read-only.")
 	case v.name == "" || v.name == "signin":
 		http.Redirect(w, r, firstPage, http.StatusSeeOther)
 	case !exists:
+		v.User, v.SignOut = c.viewer(r)
 		v.problem(w, http.StatusNotFound, "Not found", "There is no such page.")
 	case v.admit(w, r):
 		v.Title = strings.ToUpper(v.name[:1]) + v.name[1:]
@@ -165,7 +172,7 @@ func (c *console) serve(w http.ResponseWriter, r *http.Request) {
 		} else if value, ok := v.Body.(interface{ raw() []byte }); ok && v.query.Has("download") {
 			download(w, value.raw())
 		} else {
-			v.render(w, http.StatusOK, v.name)
+			v.render(w, cmp.Or(v.status, http.StatusOK), v.name)
 		}
 	}
 }
@@ -262,12 +269,17 @@ var files embed.FS
 //go:embed live.js
 var liveScript string
 
+//go:embed search.js
+var searchScript string
+
 var templates = sync.OnceValue(func() *template.Template {
 	return template.Must(web.Templates().Funcs(template.FuncMap{
 		"name": nameHTML, "short": shortHTML, "typed": typedText, "duration": web.Duration, "when": timeText,
-		"count":  func(n any) string { return web.Count(unsigned(n)) },
-		"size":   func(n any) string { return web.Size(unsigned(n)) },
-		"script": func() template.JS { return template.JS(liveScript) },
+		"failure": failureHTML, "wholeFailure": wholeFailureHTML,
+		"count":        func(n any) string { return web.Count(unsigned(n)) },
+		"size":         func(n any) string { return web.Size(unsigned(n)) },
+		"liveScript":   func() template.JS { return template.JS(liveScript) },
+		"searchScript": func() template.JS { return template.JS(searchScript) },
 	}).ParseFS(files, "*.html"))
 })
 
@@ -321,11 +333,15 @@ func (v *visit) fail(w http.ResponseWriter, err error) {
 		e = rights.Denied("you have no right on %.256q", v.Group)
 	}
 	status, title := statusOf(e.Code)
+	if v.Group != "" && (status == http.StatusNotFound || status == http.StatusGone) {
+		title = fmt.Sprintf("%s in %.256s", title, v.Group)
+	}
 	v.problem(w, status, title, cmp.Or(e.Message, e.Field+": "+e.Problem))
 }
 
 func (v *visit) problem(w http.ResponseWriter, status int, title, reason string) {
-	v.Title, v.Body, v.Live = title, reason, false
+	v.Title, v.Body = title, reason
+	v.Live, v.More = false, ""
 	v.render(w, status, "problem")
 }
 

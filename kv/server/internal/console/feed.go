@@ -51,6 +51,8 @@ type feedRow struct {
 	Preview template.HTML
 	Size    int
 	Link    string
+	// Failure is the error of a message that is a dead letter.
+	Failure template.HTML
 }
 
 func (v *visit) newFeed() feed {

@@ -2,13 +2,14 @@ package console
 
 import (
 	"bytes"
+	"cmp"
 	"context"
+	"fmt"
 	"html/template"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/streams/consumerkeys"
 	"github.com/ledgerkv/ledgerkv/internal/serve/service"
-	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/stream"
 )
@@ -16,22 +17,30 @@ import (
 // jobSearchTime is how long a page looks for jobs. To find those in one state, it may have to read a whole backlog.
 const jobSearchTime = 3 * time.Second
 
-// jobList has the first unfinished jobs of a consumer's workers.
+// deadState is the filter for dead letters, which package stream does not count as jobs.
+const deadState stream.JobState = "dead"
+
+// jobList has the first unfinished jobs of a consumer's workers, and a page of their dead letters.
 type jobList struct {
 	Consumer stream.ConsumerInfo
 	// State is the filter, or empty.
 	State stream.JobState
 	Rows  []jobRow
-	// More reports that the list ends at a limit of the page.
+	// More reports that Rows ends at a limit of the page.
 	More bool
+	Dead []jobRow
+	// Next is the address of further dead letters.
+	Next string
 }
 
 // jobRow has previews in place of the message, so that a page does not hold whole bodies.
 type jobRow struct {
-	Offset          uint64
-	State           stream.JobState
-	Attempts        int
-	Due             time.Time
+	// ID is that of a dead letter.
+	ID, Offset uint64
+	State      stream.JobState
+	Attempts   int
+	// Time is when a job is due, or when a dead letter has last failed.
+	Time            time.Time
 	Instance, Error string
 	Key             []byte
 	Preview         template.HTML
@@ -39,30 +48,43 @@ type jobRow struct {
 
 // States returns the filters to choose from.
 func (*jobList) States() []stream.JobState {
-	return []stream.JobState{stream.JobRunning, stream.JobRetrying, stream.JobDelayed, stream.JobWaiting}
+	return []stream.JobState{stream.JobRunning, stream.JobRetrying, stream.JobDelayed, stream.JobWaiting, deadState}
 }
 
 func (v *visit) jobs() (any, error) {
-	v.chooseStore()
-	name, consumer := v.query.Get("name"), v.query.Get("consumer")
-	r := consumerRequest(name, consumerkeys.OfStream(name)+consumer+"/")
-	return read(v, r, func(ctx context.Context, _ *service.Request, g service.Group) (*jobList, error) {
-		info, err := findWorkers(ctx, g.Store, name, consumer)
-		if err != nil {
-			return nil, err
+	state, from := stream.JobState(v.query.Get("state")), v.number("from")
+	return readWorkers(v, func(ctx context.Context, g service.Group, c stream.ConsumerInfo) (*jobList, error) {
+		l := &jobList{Consumer: c, State: state}
+		if state == "" || state == deadState {
+			if err := l.addDead(ctx, v, g.Store, from); err != nil || state == deadState {
+				return l, err
+			}
 		}
-		l := &jobList{Consumer: info, State: stream.JobState(v.query.Get("state"))}
 		return l, l.fill(ctx, g.Store)
 	})
 }
 
-func findWorkers(ctx context.Context, store *kv.Store, name, consumer string) (stream.ConsumerInfo, error) {
-	for c, err := range stream.Consumers(ctx, store, name) {
-		if err != nil || (c.Name == consumer && c.Workers) {
-			return c, err
+// readWorkers calls load with the consumer that the query names, if the viewer may read its keys and its stream.
+func readWorkers[T any](
+	v *visit, load func(context.Context, service.Group, stream.ConsumerInfo) (T, error),
+) (T, error) {
+	v.chooseStore()
+	name, consumer := v.query.Get("name"), v.query.Get("consumer")
+	r := consumerRequest(name, consumerkeys.OfStream(name)+consumer+"/")
+	return read(v, r, func(ctx context.Context, _ *service.Request, g service.Group) (none T, _ error) {
+		for c, err := range stream.Consumers(ctx, g.Store, name) {
+			if err != nil {
+				return none, err
+			}
+			if c.Name == consumer && c.Workers {
+				return load(ctx, g, c)
+			}
 		}
-	}
-	return stream.ConsumerInfo{}, errNotFound("the stream has no workers with this consumer name")
+		if missing, err := lacksStream(ctx, g, name); err != nil || missing {
+			return none, cmp.Or(err, errNoStream(name))
+		}
+		return none, errNotFound(fmt.Sprintf("the stream %q has no workers named %.80q", name, consumer))
+	})
 }
 
 func (l *jobList) fill(ctx context.Context, db model.DB) error {
@@ -83,7 +105,7 @@ func (l *jobList) fill(ctx context.Context, db model.DB) error {
 		}
 		size += len(j.Message.Body)
 		l.Rows = append(l.Rows, jobRow{
-			Offset: j.Message.Offset, State: j.State, Attempts: j.Attempts, Due: j.Due, Instance: j.Instance,
+			Offset: j.Message.Offset, State: j.State, Attempts: j.Attempts, Time: j.Due, Instance: j.Instance,
 			Error: j.Error, Key: bytes.Clone(j.Message.Key), Preview: previewHTML(j.Message.Body),
 		})
 	}

@@ -162,8 +162,12 @@ func (v *visit) stream() (any, error) {
 		rest, err := t.readEach(func(offset uint64) (feedRow, error) {
 			m, err := readMessage(ctx, g.Store, name, end.Info.Generation, offset)
 			link := v.Link("message", "name", name, "generation", end.Info.Generation, "offset", offset)
-			return feedRow{Position: offset, Time: m.Time, Key: bytes.Clone(m.Key), Preview: previewHTML(m.Body),
-				Size: len(m.Body), Link: link}, err
+			row := feedRow{Position: offset, Time: m.Time, Key: bytes.Clone(m.Key), Preview: previewHTML(m.Body),
+				Size: len(m.Body), Link: link}
+			if failure := failureOf(m); failure != "" {
+				row.Failure = failureHTML(failure)
+			}
+			return row, err
 		})
 		t.close(v, rest, 0, "name", name, "generation", end.Info.Generation)
 		return t, err

@@ -2,10 +2,12 @@ package console
 
 import (
 	"context"
+	"errors"
 	"strconv"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/table/tableview"
+	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
 // A page examines up to tableview.MaxCount rows and readBytes. It examines untimedTableRows however busy the node is,
@@ -19,16 +21,17 @@ type rowSearch struct {
 	Counting bool
 	// Count includes the matches of earlier pages, and Undecided their rows that could not be compared.
 	Count, Undecided uint64
-	// Unseen says that a field may be misspelled.
-	Unseen string
+	// Doubt says why the conditions may not be what the viewer means. plausible is set once the rows of a page have
+	// raised no doubt, which those of a later page then can't raise either.
+	Doubt     string
+	plausible bool
 }
 
 func (v *visit) rowSearch() rowSearch {
-	s := rowSearch{Where: v.query.Get("where"), Counting: v.query.Has("count")}
-	if s.Counting { // Only the link to the next page sets these, and anything else counts as 0.
-		s.Count, _ = strconv.ParseUint(v.query.Get("counted"), 10, 63)
-		s.Undecided, _ = strconv.ParseUint(v.query.Get("undecided"), 10, 63)
-	}
+	s := rowSearch{Where: v.query.Get("where"), Counting: v.query.Has("count"), plausible: v.query.Has("plausible")}
+	// Only the link to the next page sets these, and anything else counts as 0.
+	s.Count, _ = strconv.ParseUint(v.query.Get("counted"), 10, 63)
+	s.Undecided, _ = strconv.ParseUint(v.query.Get("undecided"), 10, 63)
 	return s
 }
 
@@ -40,17 +43,15 @@ func (p *tablePage) readRows(ctx context.Context, v *visit) error {
 	}
 	var last tableview.Row
 	var examined, size int
+	var more bool
 	deadline := time.Now().Add(scanTime)
 	for row, err := range p.Selection.Rows(ctx) {
 		if err != nil {
 			return err
 		}
 		late := examined >= untimedTableRows && time.Now().After(deadline)
-		if late || len(p.Rows) == pageRows || examined == tableview.MaxCount || size > readBytes {
-			p.Next = v.With("after", last.Cursor())
-			if p.Counting {
-				p.Next = v.With("after", last.Cursor(), "counted", p.Count, "undecided", p.Undecided)
-			}
+		more = late || len(p.Rows) == pageRows || examined == tableview.MaxCount || size > readBytes
+		if more {
 			break
 		}
 		examined++
@@ -60,10 +61,26 @@ func (p *tablePage) readRows(ctx context.Context, v *visit) error {
 			p.examine(v, filter, row)
 		}
 	}
-	if err := filter.Unseen(); err != nil {
-		p.Unseen = err.Error()
+	p.judge(filter)
+	if more {
+		p.Next = v.With("after", last.Cursor(), "counted", p.Count, "undecided", p.Undecided, "plausible", p.plausible)
+	}
+	if len(p.Rows) < pageRows {
+		v.More = p.Next
 	}
 	return nil
+}
+
+// judge sets Doubt and plausible, after the filter has seen the page's rows.
+func (s *rowSearch) judge(filter *tableview.Filter) {
+	if s.plausible {
+		return
+	}
+	s.Doubt = filter.Hint()
+	if mistake, ok := errors.AsType[*model.InvalidError](filter.Mistake()); ok {
+		s.Doubt = mistake.Problem
+	}
+	s.plausible = s.Doubt == ""
 }
 
 func (p *tablePage) examine(v *visit, filter *tableview.Filter, row tableview.Row) {

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"html/template"
+	"net/http"
 	"strings"
 	"time"
 
@@ -88,6 +89,9 @@ func (v *visit) tables() (any, error) {
 			late := step > untimedRows && time.Now().After(deadline)
 			if late || len(l.Rows) == pageRows {
 				l.Next = v.Link("tables", "prefix", prefix, "from", rest[0].From)
+				if len(l.Rows) < pageRows {
+					v.More = l.Next
+				}
 				break
 			}
 			name, next, err := r.Find(ctx, rest[0].From, rest[0].To)
@@ -122,9 +126,10 @@ type tablePage struct {
 	*tableview.Table
 	rowSearch
 	Selection *tableview.Selection
-	// Typed and Declared are the query as the form shows it.
-	Typed    string
-	Declared tableview.Declared
+	// Index, Typed and Declared are the query as the form shows it. Invalid says what is wrong with the form.
+	Index, Typed string
+	Declared     tableview.Declared
+	Invalid      string
 	// Suggested is the type that the keys appear to have, if the catalog does not record one.
 	Suggested string
 	Rows      []tableRow
@@ -148,20 +153,35 @@ func (v *visit) table() (any, error) {
 	q.Expired = true // The page hides them itself, so that they count as its work.
 	return readTables(v, []byte(name+"/"), func(
 		ctx context.Context, r *tableview.Reader, _ service.Spans, _ bool,
-	) (_ *tablePage, err error) {
-		p := &tablePage{Typed: v.query.Get("q"), Declared: tableview.Declared{KeyType: v.query.Get("key-type")}}
-		p.rowSearch = v.rowSearch()
-		if p.Table, err = r.Open(ctx, name, p.Declared); err != nil {
-			return nil, err
+	) (*tablePage, error) {
+		p := &tablePage{rowSearch: v.rowSearch(), Index: q.Index, Typed: v.query.Get("q"),
+			Declared: tableview.Declared{KeyType: v.query.Get("key-type")}}
+		err := p.load(ctx, v, r, name, q)
+		if mistake, ok := errors.AsType[*model.InvalidError](err); ok && p.Table != nil {
+			p.Invalid = mistake.Field + ": " + mistake.Problem
+			v.status = http.StatusBadRequest
+			return p, nil
 		}
-		if p.Suggested, err = p.SuggestKeyType(ctx); err != nil {
-			return nil, err
-		}
-		if p.Selection, err = p.Select(ctx, q); err != nil {
-			return nil, err
-		}
-		return p, p.readRows(ctx, v)
+		return p, err
 	})
+}
+
+func (p *tablePage) load(
+	ctx context.Context, v *visit, r *tableview.Reader, name string, q tableview.Query,
+) (err error) {
+	if p.Table, err = r.Open(ctx, name, p.Declared); err != nil {
+		return err
+	}
+	if p.Suggested, err = p.SuggestKeyType(ctx); err != nil {
+		return err
+	}
+	if p.Selection, err = p.Select(ctx, q); err != nil {
+		return err
+	}
+	if p.Selection.Index != nil {
+		p.Index = p.Selection.Index.ID()
+	}
+	return p.readRows(ctx, v)
 }
 
 func (p *tablePage) describe(v *visit, row tableview.Row) tableRow {

@@ -58,7 +58,7 @@ func (v *visit) admit(w http.ResponseWriter, r *http.Request) bool {
 		v.User, v.caller.Who.Name = user, user
 		return true
 	}
-	who := v.credentials(r)
+	who, inSession := v.c.credentials(r)
 	switch {
 	case v.c.lacksCertificate(r):
 		return refuse(http.StatusUnauthorized, noCertificate)
@@ -73,7 +73,7 @@ func (v *visit) admit(w http.ResponseWriter, r *http.Request) bool {
 			v.askToSignIn(w, form)
 			return false
 		}
-		v.User = user
+		v.User, v.SignOut = user, inSession
 	case v.c.Service.HadUsers():
 		v.fail(w, rights.Unknown())
 		return false
@@ -83,24 +83,42 @@ func (v *visit) admit(w http.ResponseWriter, r *http.Request) bool {
 		return refuse(http.StatusForbidden, "this cluster has no users, so the console is served only under an "+
 			"IP address, localhost or the host name in the node's settings")
 	default:
-		v.User, v.SignOut = who.Name, false
+		v.User = who.Name
 	}
 	v.caller.Who = who
 	return true
 }
 
+// viewer returns the viewer's name for a page that does not call admit, and whether there is a session to end.
+func (c *console) viewer(r *http.Request) (user string, signOut bool) {
+	var err error
+	switch {
+	case c.Identify != nil:
+		user, err = c.Identify(r.WithContext(budget.Without(r.Context())))
+	case c.authEnabled():
+		var who rpc.Credentials
+		who, signOut = c.credentials(r)
+		user, err = c.Service.Identify(who)
+	}
+	if err != nil {
+		return "", false
+	}
+	return user, signOut
+}
+
 // credentials returns those of a request's token, or else of its session, or else of its certificate.
-func (v *visit) credentials(r *http.Request) (who rpc.Credentials) {
+func (c *console) credentials(r *http.Request) (who rpc.Credentials, inSession bool) {
 	if r.TLS != nil && len(r.TLS.VerifiedChains) > 0 {
 		who.Name = r.TLS.VerifiedChains[0][0].Subject.CommonName
 	}
 	if scheme, token, _ := strings.Cut(r.Header.Get("Authorization"), " "); strings.EqualFold(scheme, "Bearer") {
-		return who.WithToken(strings.TrimSpace(token))
+		return who.WithToken(strings.TrimSpace(token)), false
 	}
-	if session, found := v.c.sessions.find(r); found {
-		who.Token, who.Login, v.SignOut = session.Token, session.Login, true
+	session, inSession := c.sessions.find(r)
+	if inSession {
+		who.Token, who.Login = session.Token, session.Login
 	}
-	return who
+	return who, inSession
 }
 
 func (v *visit) askToSignIn(w http.ResponseWriter, form signInForm) {

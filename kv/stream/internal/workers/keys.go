@@ -29,7 +29,7 @@ const (
 	stateName  = workDir + "state"
 	bodyDir    = consumerkeys.BodyDir
 	claimsDir  = workDir + "claims/"
-	deadDir    = workDir + "dead/"
+	deadDir    = consumerkeys.DeadDir
 	dueDir     = workDir + "due/"
 	laneDir    = workDir + "lane/"
 	// clockName is that of a stream; see askClock.
