@@ -3,9 +3,11 @@ package browser
 import (
 	"context"
 	"flag"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -133,6 +135,15 @@ func (b *tab) requireNoFaults() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	require.Empty(b.t, b.faults)
+}
+
+// forgiveStatus forgets that the browser has loaded pages with a status, which it reports as an error.
+func (b *tab) forgiveStatus(status int) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.faults = slices.DeleteFunc(b.faults, func(fault string) bool {
+		return strings.Contains(fault, fmt.Sprint("responded with a status of ", status))
+	})
 }
 
 // shoot takes screenshots of the whole page, light and dark, for a desk and a phone.

@@ -228,9 +228,12 @@ func locksAndBackups(c *console) {
 	}()
 	c.reloadUntil("locks", "#locks", "waiting")
 	c.await("#locks", name, "holder")
+	c.requireFitsAPhone()
 	c.shoot("locks")
 	c.follow("#locks a", fmt.Sprint(sessions[0].ID()))
 	c.await("#keys", name)
+	c.await("h1", "Leases in kv")
+	c.requireFitsAPhone()
 	c.follow("h1 a", "Leases")
 	c.await("#leases", fmt.Sprint(sessions[1].ID()))
 	c.shoot("leases")
@@ -239,6 +242,7 @@ func locksAndBackups(c *console) {
 	require.NoError(c.t, sessions[1].Close(c.t.Context()))
 
 	c.reloadUntil("backups", "#backups", "kv store")
+	c.requireFitsAPhone()
 	c.shoot("backups")
 	c.requireNoFaults()
 }
@@ -283,6 +287,10 @@ func rights(c *console) {
 	c.visit("key?key=other")
 	c.await(".empty", "Permission denied")
 	c.shoot("denied")
+	for _, page := range []string{"nothing", "tables", "../"} { // The last is the cluster page.
+		c.visit(page)
+		c.await("#top", "alice Sign out")
+	}
 	c.follow("button", "Sign out")
 	signIn("alice-token")
 

@@ -28,6 +28,8 @@ func TestViews(t *testing.T) {
 	}{
 		{"paused changes", pausedChanges}, {"values and history", valuesAndHistory}, {"tables", tablesOnAPhone},
 		{"messages and leases", messagesAndLeasesOnAPhone}, {"jobs", jobsOnAPhone},
+		{"dead jobs", deadJobs}, {"dead messages", deadMessages}, {"filters", filters}, {"long searches", longSearches},
+		{"every page", everyPage}, {"missing things", missingThings},
 	} {
 		t.Log(part.name)
 		part.run(c)
