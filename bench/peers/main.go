@@ -23,6 +23,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/bench/ours"
 	"github.com/ledgerkv/ledgerkv/internal/bench/suite"
 	"github.com/ledgerkv/ledgerkv/internal/bench/workloads/partitions"
+	"github.com/ledgerkv/ledgerkv/internal/bench/workloads/standby"
 	"github.com/ledgerkv/ledgerkv/kv"
 )
 
@@ -71,7 +72,8 @@ func verify(systems []load.System, args []string) error {
 		})
 	}
 	systems = slices.DeleteFunc(systems, func(s load.System) bool {
-		return *names == "" && slices.Equal(s.Info().Kinds, []load.Kind{partitions.Fetch}) // It has no writes.
+		only := func(k load.Kind) bool { return slices.Equal(s.Info().Kinds, []load.Kind{k}) }
+		return *names == "" && (only(partitions.Fetch) || only(standby.Campaign)) // It has no writes.
 	})
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer stop()

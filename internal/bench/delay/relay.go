@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/harness/testproc"
@@ -27,6 +28,8 @@ type Relay struct {
 	reserved *testproc.Reservation
 	cancel   context.CancelFunc
 	running  sync.WaitGroup
+	// partition is nil while all nodes are connected.
+	partition atomic.Pointer[partition]
 }
 
 // Listen starts a relay on an address. It adds half of roundTrip in each direction.
@@ -78,7 +81,7 @@ func (r *Relay) serve(ctx context.Context, caller net.Conn) {
 		r.running.Go(func() { r.receive(ctx, way.from, chunks) })
 		r.running.Go(func() {
 			defer cancel()
-			deliver(ctx, chunks, way.to)
+			deliver(ctx, chunks, way.to, r.barrier(ctx, caller.RemoteAddr()))
 		})
 	}
 	<-ctx.Done()
@@ -106,7 +109,9 @@ func (r *Relay) receive(ctx context.Context, from net.Conn, chunks chan<- chunk)
 	}
 }
 
-func deliver(ctx context.Context, chunks <-chan chunk, to net.Conn) {
+// deliver writes the chunks when they are due. It calls barrier before each, and before the connection ends.
+func deliver(ctx context.Context, chunks <-chan chunk, to net.Conn, barrier func()) {
+	defer barrier()
 	wait, release := preciseTimer()
 	defer release()
 	for c := range chunks {
@@ -118,6 +123,7 @@ func deliver(ctx context.Context, chunks <-chan chunk, to net.Conn) {
 				return
 			}
 		}
+		barrier()
 		if _, err := to.Write(c.data); err != nil {
 			return
 		}

@@ -106,6 +106,8 @@ type Setup struct {
 	CacheBytes int64 `json:"cache_bytes,omitempty"`
 	// Delay is added to every round trip between two nodes. Clients are not delayed.
 	Delay time.Duration `json:"delay_ns,omitempty"`
+	// Partitions prepares the cluster for the fault Partition. It needs Info.Delays.
+	Partitions bool `json:"partitions,omitempty"`
 }
 
 // RemoteClients is how many clients the callers of a remote shape share.
@@ -290,6 +292,8 @@ const (
 	Kill Fault = "kill"
 	// Freeze suspends the node's process, like kill -STOP: its connections stay open.
 	Freeze Fault = "freeze"
+	// Partition holds back all data between the node and the other nodes. It needs Setup.Partitions.
+	Partition Fault = "partition"
 	// StallDisk makes every flush and write of the node wait.
 	StallDisk Fault = "stall-disk"
 )

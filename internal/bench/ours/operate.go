@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/ledgerkv/ledgerkv/internal/bench/delay"
 	"github.com/ledgerkv/ledgerkv/internal/bench/load"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
@@ -70,7 +71,7 @@ func (s *memberSlot) committed(ctx context.Context) (uint64, error) {
 	return s.askNumber(ctx, askCommit)
 }
 
-// Break injects a fault into a member. A member in this process can't be killed or frozen.
+// Break injects a fault into a member. A member in this process can't be killed, frozen or cut off.
 func (c *cluster) Break(ctx context.Context, node int, fault load.Fault) error {
 	s := c.seats[node]
 	m := s.local.Load()
@@ -92,12 +93,17 @@ func (c *cluster) Break(ctx context.Context, node int, fault load.Fault) error {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		return s.process.Freeze()
+	case fault == load.Partition && len(c.relays) > 0:
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		return delay.Isolate(c.relays, node, s.process.PID())
 	}
 	return load.ErrUnsupported
 }
 
-// Mend ends a fault: it restarts a killed member, thaws a frozen one, or ends a disk stall.
+// Mend ends a fault: it restarts a killed member, thaws a frozen one, or ends a disk stall or a partition.
 func (c *cluster) Mend(ctx context.Context, node int) error {
+	delay.Heal(c.relays)
 	s := c.seats[node]
 	if m := s.local.Load(); m != nil {
 		m.fs.gate.set(false)

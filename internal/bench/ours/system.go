@@ -16,6 +16,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/bench/workloads/indexed"
 	"github.com/ledgerkv/ledgerkv/internal/bench/workloads/partitions"
 	"github.com/ledgerkv/ledgerkv/internal/bench/workloads/placed"
+	"github.com/ledgerkv/ledgerkv/internal/bench/workloads/standby"
 	"github.com/ledgerkv/ledgerkv/internal/bench/workloads/workqueue"
 	"github.com/ledgerkv/ledgerkv/internal/benchclient"
 	"github.com/ledgerkv/ledgerkv/kv"
@@ -32,10 +33,10 @@ type System struct {
 
 // Systems returns LedgerKV with the in-memory engine, named ledgerkv, and with the on-disk engine,
 // named ledgerkv-pebble. Then follow ledgerkv-voters and ledgerkv-spares, which are in memory and
-// have automatic membership, with no spares and with seven.
+// have automatic membership, with no spares and with seven. The last is ledgerkv-whileleader.
 func Systems() []load.System {
 	engines := []load.System{&System{"ledgerkv", kv.BTree}, &System{"ledgerkv-pebble", kv.Pebble}}
-	return append(engines, automaticSystems()...)
+	return slices.Concat(engines, automaticSystems(), []load.System{whileLeader{&System{whileLeaderName, kv.BTree}}})
 }
 
 // Info describes the system.
@@ -52,6 +53,7 @@ func (s *System) Info() load.Info {
 		Settings: []string{"engine: " + string(s.engine), "everything else by default",
 			fmt.Sprintf("remote shapes: %d clients share the callers; in notify each watcher has its own",
 				load.Setup{}.RemoteClients()),
+			"candidates call Store.WhileLeading",
 			"embedded gets copy key and value into the caller's buffer (Store.GetInto)",
 			fmt.Sprintf("reads by lease, in the workload that has them: a lease of %v", lease),
 			"snapshot and catch-up: segments of 1 MiB, a snapshot every 4 MiB of log, 1 MiB of log kept"},
@@ -61,7 +63,7 @@ func (s *System) Info() load.Info {
 		},
 		Kinds: slices.Concat(benchclient.Kinds, rowKinds, bulkKinds, streamKinds, coordinating, ofEngine,
 			[]load.Kind{indexed.Insert, indexed.Query, indexed.Read, indexed.FollowerRead, load.StoreUpdate, bank.TPCB},
-			[]load.Kind{load.IndexedPut, load.HandlePut}, expiringKinds,
+			[]load.Kind{load.IndexedPut, load.HandlePut, standby.Campaign}, expiringKinds,
 			[]load.Kind{indexed.FirstUse, partitions.Produce, partitions.Fetch, partitions.Poll},
 			[]load.Kind{load.Backup, load.Count, load.DeletePrefix, workqueue.Work, workqueue.Wait, workqueue.Retry}),
 		Groups: true, Operable: true, Delays: true,
@@ -109,7 +111,7 @@ func (s *System) Start(ctx context.Context, setup load.Setup) (load.Cluster, err
 		if setup.Archive {
 			seat.spec.Archive = archive
 		}
-		if setup.Delay > 0 && nodes > 1 {
+		if (setup.Delay > 0 || setup.Partitions) && nodes > 1 {
 			relay, err := delay.Listen(at[i].Peer, setup.Delay)
 			if err != nil {
 				return nil, errors.Join(err, c.Close())
@@ -142,7 +144,7 @@ func (s *System) OpenNode(_ context.Context, text string) (load.Node, error) {
 	if err != nil {
 		return nil, err
 	}
-	return nodeProcess{m}, nil
+	return nodeProcess{m, s.name, &standby.Candidate{}}, nil
 }
 
 // The questions to a member in a process of its own.
@@ -154,13 +156,18 @@ const (
 	askLeads    = "leads"
 	askCommit   = "committed"
 	askApplied  = "applied"
+	askCampaign = "campaign"
 	askShare    = "share" // followed by a share of a step of the bank
 	answerDone  = "done"
 	answerLeads = "yes"
 )
 
 // nodeProcess answers the parent process's questions about a member.
-type nodeProcess struct{ *member }
+type nodeProcess struct {
+	*member
+	system    string
+	candidate *standby.Candidate
+}
 
 // Ask answers one of the questions.
 func (p nodeProcess) Ask(question string) string {
@@ -173,6 +180,10 @@ func (p nodeProcess) Ask(question string) string {
 			return strconv.Quote(err.Error())
 		}
 		return string(answer)
+	case askCampaign:
+		if e := election(p.system, g.store); e != nil {
+			return p.candidate.Answer(e)
+		}
 	case askFlushes:
 		return strconv.FormatUint(p.fs.flushes.Load(), 10)
 	case askMemory:
@@ -192,4 +203,7 @@ func (p nodeProcess) Ask(question string) string {
 }
 
 // Close closes the member.
-func (p nodeProcess) Close() error { return p.close() }
+func (p nodeProcess) Close() error {
+	defer p.candidate.Stop() // It would wait to resign while the other members are closing too.
+	return p.close()
+}

@@ -189,6 +189,7 @@ var figureTitles = map[Figure]string{
 	Duration:          "time",
 	NodeDisk:          "disk/node",
 	EntriesPerOp:      "entries/op",
+	EntriesPerMinute:  "entries/minute",
 	Fewest:            "fewest/caller",
 	Slowest:           "slowest",
 	WatchLag:          "watchers behind",

@@ -140,6 +140,9 @@ const (
 // DeviceWritePerDay is the bytes that the device would receive for each node in a day. It is a value figure.
 const DeviceWritePerDay Figure = "device-write-day"
 
+// EntriesPerMinute is the log entries that an idle cluster writes in a minute. It is a value figure.
+const EntriesPerMinute Figure = "entries-minute"
+
 // Point is one setting of a workload's parameters, such as a number of callers.
 type Point struct {
 	Workers int     `json:"workers,omitempty"`
@@ -179,6 +182,8 @@ type Problem struct {
 	Shape    load.Shape `json:"shape"`
 	Run      int        `json:"run"`
 	Error    string     `json:"error"`
+	// Violation is true if the system has broken one of its guarantees.
+	Violation bool `json:"violation,omitempty"`
 }
 
 // Audit is the result of tracing the system calls of durable puts.

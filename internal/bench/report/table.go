@@ -22,7 +22,9 @@ var (
 		PageTime, ScanTime, CountTime, DiskFull, DiskLeft, MemoryFull, MemoryLeft,
 		LoadTime, DeleteTime, CPUPerOp, AllocPerOp, Peak, PutsAlone, PutsInLoad, PutsInDelete, SlowestPut}
 	surveyColumns = []Figure{StoreCPU, HandleCPU, ClientCPU, CommandCPU}
-	idleColumns   = []Figure{CPUShare, FlushRate, WritePerOp, DeviceWritePerDay, Peak, "sockets", "job-ms"}
+	idleColumns   = []Figure{
+		CPUShare, EntriesPerMinute, FlushRate, WritePerOp, DeviceWritePerDay, Peak, "sockets", "job-ms",
+	}
 )
 
 // section is a workload in a shape, as it is shown.

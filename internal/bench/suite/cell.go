@@ -26,6 +26,9 @@ const (
 	stepTimeout  = 5 * time.Minute
 )
 
+// errViolation means that a system has broken one of its guarantees. Unlike other problems, it fails the run.
+var errViolation = errors.New("a guarantee was violated")
+
 // cell is a workload on a system in a shape, to be measured at some points in a process of its own.
 type cell struct {
 	System   string         `json:"system"`
@@ -77,6 +80,8 @@ type message struct {
 	Measure     *load.Measure `json:"measure,omitempty"`
 	Unsupported bool          `json:"unsupported,omitempty"`
 	Problem     string        `json:"problem,omitempty"`
+	// Violation is true if the problem is errViolation.
+	Violation bool `json:"violation,omitempty"`
 	// Delay and History repeat those of the cell with each Measure. An older program ignores them.
 	Delay   time.Duration `json:"delay_ns,omitempty"`
 	History time.Duration `json:"history_ns,omitempty"`
@@ -139,7 +144,7 @@ func (c *cell) tellError(p report.Point, err error) error {
 	if step, ok := errors.AsType[stepError](err); ok {
 		p = step.point
 	}
-	return c.tell(message{Point: p, Problem: err.Error()})
+	return c.tell(message{Point: p, Problem: err.Error(), Violation: errors.Is(err, errViolation)})
 }
 
 // points measures points on one cluster, or lets the workload measure them in its own way.

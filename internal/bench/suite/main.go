@@ -73,7 +73,8 @@ func (e *MisuseError) Unwrap() error { return e.Err }
 // Run runs the benchmark with settings, which were parsed from flags. It shows progress and results
 // on out, and writes the reports. It blocks until everything is measured, the budget is used up or
 // ctx is done; the reports contain the results up to then. It returns a *MisuseError for invalid
-// settings, and also fails if a report could not be written or nothing could be measured.
+// settings, and also fails if a report could not be written, nothing could be measured, or a system
+// has violated a guarantee.
 func Run(ctx context.Context, settings *Settings, flags *flag.FlagSet, systems []load.System, out io.Writer) error {
 	given := map[string]bool{}
 	flags.Visit(func(f *flag.Flag) {
@@ -101,6 +102,11 @@ func Run(ctx context.Context, settings *Settings, flags *flag.FlagSet, systems [
 	}
 	if err := errors.Join(r.Save(settings.Out+".json"), settings.show(out, r)); err != nil {
 		return err
+	}
+	for _, p := range r.Problems {
+		if p.Violation {
+			return fmt.Errorf("%s, %s: %s", p.Workload, p.System, p.Error)
+		}
 	}
 	if len(r.Results) == 0 {
 		return errors.New("nothing was measured; see the problems listed above")

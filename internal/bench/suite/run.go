@@ -222,6 +222,7 @@ func (x *session) take(c *cell, m message) {
 		x.terminal.Say("%s: not supported by this system\n", c.title())
 	case m.Problem != "":
 		x.problem(c, m.Point.String()+": "+m.Problem)
+		x.report.Problems[len(x.report.Problems)-1].Violation = m.Violation
 	case m.Doing != "":
 		x.terminal.Doing(m.Doing)
 	default:

@@ -32,8 +32,8 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// systems are LedgerKV, and one that can do nothing.
-func systems() []load.System { return append(ours.Systems(), incapable{}) }
+// systems are LedgerKV, one whose tokens don't rise, and one that can do nothing.
+func systems() []load.System { return append(ours.Systems(), unfenced{}, incapable{}) }
 
 // incapable is a system that promises puts and has none.
 type incapable struct{}

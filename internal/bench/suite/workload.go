@@ -145,6 +145,7 @@ func workloads() []workload {
 	all = append(all, choresWorkload(), surveyWorkload())
 	all = append(all, backups()...)
 	all = append(all, episodes()...)
+	all = append(all, standbys()...)
 	all = append(all, footprints()...)
 	all = append(all, placedStores()...)
 	return append(all, ycsb()...)

@@ -12,6 +12,7 @@ import (
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3client"
 
 	"github.com/ledgerkv/ledgerkv/bench/peers/internal/trio"
+	"github.com/ledgerkv/ledgerkv/internal/bench/workloads/standby"
 )
 
 // member is a trio.Member.
@@ -19,7 +20,8 @@ type member struct {
 	etcd *embed.Etcd
 	spec trio.Spec
 	// client calls the server without gRPC.
-	client *clientv3.Client
+	client    *clientv3.Client
+	candidate standby.Candidate
 }
 
 // quota of the backend, in bytes.
@@ -77,6 +79,7 @@ func (m *member) Applied(int) uint64 { return m.etcd.Server.AppliedIndex() }
 
 func (m *member) Close() error {
 	_ = m.client.Close() // It has no connection, and reports that it was canceled.
+	m.candidate.Stop()   // With an open client, it would wait for a majority to resign.
 	select {
 	case <-m.etcd.Server.ReadyNotify():
 	default:

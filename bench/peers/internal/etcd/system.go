@@ -9,6 +9,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/bench/peers/internal/trio"
 	"github.com/ledgerkv/ledgerkv/internal/bench/load"
+	"github.com/ledgerkv/ledgerkv/internal/bench/workloads/standby"
 )
 
 // System is etcd as a load.System and load.NodeServer.
@@ -36,12 +37,13 @@ func (System) Info() load.Info {
 			"quota of the backend 8 GiB (2 by default): long runs would end in an alarm",
 			"watches, leases, sessions and mutexes, remote alone: etcd's client and its package concurrency, by default",
 			"transfers: concurrency.NewSTM, serializable, without prefetching; embedded, on the in-process client (v3client)",
+			"candidates: concurrency.Election with the shortest TTL, 2 s, on each member's in-process client",
 			"limit of a transaction by default (128); snapshots, batches of the backend and timing by default",
 		},
 		Shapes: shapes,
 		Kinds: []load.Kind{
 			load.Put, load.Get, load.GetLocal, load.Range, load.Txn, load.Lock, load.SessionPut,
-			load.Coordinate, load.Transfer,
+			load.Coordinate, load.Transfer, standby.Campaign,
 		},
 		Operable: true,
 		Delays:   true,

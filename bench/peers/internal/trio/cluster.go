@@ -49,7 +49,7 @@ func Start[M Member](ctx context.Context, system string, open Open[M], specs []S
 	for i := range c.nodes {
 		c.nodes[i].apart = setup.Shape == load.ThreeProcessesRemote || (setup.Shape == load.ThreeProcesses && i > 0)
 		specs[i].Listen = specs[i].Address(0)
-		if setup.Delay > 0 {
+		if setup.Delay > 0 || setup.Partitions {
 			relay, err := delay.Listen(specs[i].Address(0), setup.Delay)
 			if err != nil {
 				return nil, errors.Join(err, c.Close())

@@ -35,6 +35,9 @@ type founder interface {
 	Found(ctx context.Context) error
 }
 
+// campaigner is a Member with a candidate. Campaign returns the result of standby.Candidate.Answer.
+type campaigner interface{ Campaign() string }
+
 // gated is a Member whose writes and flushes pass through a Gate, unless that is nil.
 type gated interface{ Gate() *Gate }
 
@@ -45,6 +48,7 @@ const (
 	askLeads    = "leads"
 	askHandOver = "hand-over" // to node 0
 	askApplied  = "applied"
+	askCampaign = "campaign"
 	askFlushes  = "flushes"
 	askMemory   = "memory"
 	askStall    = "stall"
@@ -63,6 +67,11 @@ func answer(ctx context.Context, m Member, question string) string {
 			return settled(f.Found(ctx))
 		}
 		return "nothing to do"
+	case askCampaign:
+		if c, ok := m.(campaigner); ok {
+			return c.Campaign()
+		}
+		return "error: this peer has no election"
 	case askHandOver:
 		return settled(m.HandOver(ctx, group, 0))
 	case askMemory:

@@ -6,7 +6,9 @@ import (
 	"fmt"
 	"strconv"
 
+	"github.com/ledgerkv/ledgerkv/internal/bench/delay"
 	"github.com/ledgerkv/ledgerkv/internal/bench/load"
+	"github.com/ledgerkv/ledgerkv/internal/bench/workloads/standby"
 )
 
 // Leader is the node that leads group 0, wherever it runs. It fails with ErrNoLeader.
@@ -104,8 +106,20 @@ func (c *Cluster[M]) mostApplied(ctx context.Context, group int) (uint64, error)
 	return most, nil
 }
 
-// Break injects a fault into a node. Kill and Freeze require a node in its own process, and
-// StallDisk a peer with gates.
+// LastIndex implements standby.Cluster.
+func (c *Cluster[M]) LastIndex(ctx context.Context) (uint64, error) { return c.mostApplied(ctx, 0) }
+
+// Campaign implements standby.Cluster, for a peer whose members have candidates.
+func (c *Cluster[M]) Campaign(ctx context.Context, i int) ([]standby.Term, error) {
+	said, err := c.ask(ctx, i, askCampaign, 0)
+	if err != nil {
+		return nil, err
+	}
+	return standby.ParseTerms(said)
+}
+
+// Break injects a fault into a node. Kill, Freeze and Partition require a node in its own process,
+// and StallDisk a peer with gates.
 func (c *Cluster[M]) Break(ctx context.Context, i int, fault load.Fault) error {
 	n := &c.nodes[i]
 	p := n.process.Load()
@@ -115,6 +129,10 @@ func (c *Cluster[M]) Break(ctx context.Context, i int, fault load.Fault) error {
 		p.Kill()
 	case fault == load.Freeze && p != nil:
 		if err := p.Freeze(); err != nil {
+			return err
+		}
+	case fault == load.Partition && p != nil && len(c.relays) > 0:
+		if err := delay.Isolate(c.relays, i, p.PID()); err != nil {
 			return err
 		}
 	case fault == load.StallDisk:
@@ -140,6 +158,9 @@ func (c *Cluster[M]) Mend(ctx context.Context, i int) error {
 		return c.Start(ctx, i)
 	case load.Freeze:
 		return n.process.Load().Thaw()
+	case load.Partition:
+		delay.Heal(c.relays)
+		return nil
 	}
 	_, err := c.ask(ctx, i, askResume, 0)
 	return err

@@ -23,7 +23,7 @@ type Spec struct {
 	// They stay the same when a cluster is opened again.
 	Addresses [][]string `json:"addresses"`
 	// Listen is where the node listens for other nodes, which reach it at Address(0). Start sets it. The
-	// two differ with Setup.Delay.
+	// two differ with Setup.Delay or Setup.Partitions.
 	Listen string `json:"listen,omitempty"`
 	// Setup is the setup of the whole cluster.
 	Setup load.Setup `json:"setup"`
