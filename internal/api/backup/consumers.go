@@ -2,11 +2,15 @@ package backup
 
 import (
 	"context"
+	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/session/once"
 	"github.com/ledgerkv/ledgerkv/internal/api/streams/consumerkeys"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
+
+// restartTimeout limits restartLeading after a restore has failed.
+const restartTimeout = 2 * time.Second
 
 // checkEmpty returns ErrNotEmpty if a store has keys other than those of consumers.
 func checkEmpty(ctx context.Context, store Store) error {
@@ -35,6 +39,17 @@ func (r *restore) restartLeading(ctx context.Context) error {
 		return nil
 	}
 	return err
+}
+
+// restartLeadingAfter is restartLeading once the keys are written, or their writes have failed with cause.
+func (r *restore) restartLeadingAfter(ctx context.Context, cause error) error {
+	if cause == nil {
+		return r.restartLeading(ctx)
+	}
+	ctx, cancel := once.Cleanup(ctx, restartTimeout)
+	defer cancel()
+	_ = r.restartLeading(ctx) // Some keys may have been restored. If this fails too, the repeated restore does it.
+	return cause
 }
 
 // findLostConsumers sets r.lost and r.result.ParkedOmitted.

@@ -218,12 +218,11 @@ func (r *restore) from(ctx context.Context, s *source) error {
 		if err := r.putOthers(ctx, s, &all); err != nil {
 			return err
 		}
-		if err := r.finishTables(ctx, &all); err != nil {
-			return err
-		}
-		return r.restartLeading(ctx)
+		return r.finishTables(ctx, &all)
 	}
-	err = r.withAccess(ctx, all.access, func() error { return r.withLeases(ctx, all.leases, putKeys) })
+	err = r.withAccess(ctx, all.access, func() error {
+		return r.restartLeadingAfter(ctx, r.withLeases(ctx, all.leases, putKeys))
+	})
 	if tooLarge {
 		err = fmt.Errorf("%s: %w", s.name, all.largest.fault("%w", err))
 	}
