@@ -50,7 +50,7 @@ func filters(c *console) {
 func longSearches(c *console) {
 	ballast := strings.Repeat("x", 3<<20) // It counts as read, and is too large to be decoded.
 	rare, other := `{"Rare":true}`, `{"Rare":false}`
-	for i, row := range []string{rare, ballast, ballast, ballast, other, ballast, ballast, ballast, rare} {
+	for i, row := range []string{`{"Rare":true,"Name":"pen"}`, ballast, ballast, ballast, other, ballast, ballast, ballast, rare} {
 		c.apply(put(fmt.Sprint("large/row/", i), row))
 	}
 	c.visit("table?name=large&q=0")
@@ -65,14 +65,22 @@ func longSearches(c *console) {
 	c.await("#rows a", "0 8")
 	require.Empty(c.t, c.text("#searching:not([hidden]), [rel=next], .empty"))
 
-	// Behind this proxy, a count never gets its second answer.
+	c.fill("where", "Name=PEN")
+	c.follow("button", "Count")
+	c.await(".note", "can't be decoded: 6.")
+	c.await("#mistake", `but one has "pen"`) // Only the first request has seen that row.
+
+	// Behind this proxy, a count never gets its second answer, and a search gets an error instead.
 	node := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: c.node.admin})
 	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.URL.Query().Has("after") {
+		switch query := r.URL.Query(); {
+		case !query.Has("after"):
+			node.ServeHTTP(w, r)
+		case query.Has("count"):
 			<-r.Context().Done()
-			return
+		default:
+			w.WriteHeader(http.StatusServiceUnavailable)
 		}
-		node.ServeHTTP(w, r)
 	}))
 	defer proxy.Close()
 	run(c.tab, chromedp.Navigate(proxy.URL+"/console/table?name=large&count=true"))
@@ -80,4 +88,9 @@ func longSearches(c *console) {
 	c.click("#searching button", "Stop")
 	c.await("#searching", "Stopped.")
 	c.await("[rel=next]", "Next")
+
+	run(c.tab, chromedp.Navigate(proxy.URL+"/console/table?name=large&where=Rare=true"))
+	c.await("#searching", "status 503")
+	c.await("#rows a", "0")
+	c.forgiveStatus(http.StatusServiceUnavailable)
 }

@@ -98,6 +98,7 @@ func TestTheConsoleIsNoWayAroundClientCertificates(t *testing.T) {
 	require.Equal(t, http.StatusUnauthorized, s.signIn("root", "root-token"))
 	s.header.Set("Authorization", "Bearer root-token")
 	require.Contains(t, s.get(http.StatusUnauthorized, "https://127.0.0.1/console/keys"), "needs a client certificate")
+	require.NotContains(t, s.get(http.StatusNotFound, "https://127.0.0.1/console/nothing"), ">root<")
 }
 
 func nodeIdentity(t *testing.T) *secure.Identity {

@@ -89,6 +89,9 @@ func (f *Filter) Match(row Row) (bool, error) {
 	return all, nil
 }
 
+// HasDecoded reports whether Match has seen the fields of any row.
+func (f *Filter) HasDecoded() bool { return f.decoded }
+
 // Mistake returns a *model.InvalidError if the rows that Match has decoded show what the catalog could not: that none
 // of them has a condition's field, or has it with the type of the condition's value.
 func (f *Filter) Mistake() error {
@@ -114,7 +117,7 @@ func (f *Filter) Hint() string {
 		switch {
 		case c.near != "":
 			return fmt.Sprintf("%s, but one has %.80s", start, c.near)
-		case c.quote == "" && resemblesSyntax(c.value):
+		case c.quote == "" && c.period.length == 0 && resemblesSyntax(c.value):
 			return start + "; a condition is one FIELD=VALUE, without patterns or other operators"
 		case c.omitted && slices.Contains([]string{"", "0", "false", "null"}, strings.ToLower(c.value)):
 			return start + ", but some omit the field"
@@ -124,4 +127,4 @@ func (f *Filter) Hint() string {
 }
 
 // resemblesSyntax reports whether a value may have been meant as a pattern, an operator or a further condition.
-func resemblesSyntax(value string) bool { return strings.ContainsAny(value, "=<>~*%'‘“`|") }
+func resemblesSyntax(value string) bool { return strings.ContainsAny(value, "=<>~*%'‘“`| ") }

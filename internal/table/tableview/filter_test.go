@@ -85,6 +85,7 @@ func TestAFilterSaysWhyNothingMatches(t *testing.T) {
 		"Sent=today": "expected a date", "Sent=2026-02-30": "expected a date", "To=Oslo": "one of its own fields",
 		"Item=Pen": `but one has "pen"`, "Sent=2026-01-02T15:04:05Z": "but one has 2026-01-02T15:04:05.25Z",
 		"Item=pe*": "without patterns", "Item='pen": "without patterns", "Item=pen,Qty=2": "one FIELD=VALUE",
+		"Item=pen or ink": "one FIELD=VALUE", "Item=pen Paid": "one FIELD=VALUE",
 		"Rush=false": "some omit the field", strings.Repeat("Qty=1 ", 17): "at most 16 conditions",
 	} {
 		for _, table := range []*Table{recordedOrders, unrecordedOrders} {

@@ -21,10 +21,10 @@ type rowSearch struct {
 	Counting bool
 	// Count includes the matches of earlier pages, and Undecided their rows that could not be compared.
 	Count, Undecided uint64
-	// Doubt says why the conditions may not be what the viewer means. plausible is set once the rows of a page have
-	// raised no doubt, which those of a later page then can't raise either.
-	Doubt     string
-	plausible bool
+	// Mistake says why the conditions can't be right, and Hint why they may not be what the viewer means. plausible is
+	// set once the rows of a page have shown no mistake, which those of a later page then can't show either.
+	Mistake, Hint string
+	plausible     bool
 }
 
 func (v *visit) rowSearch() rowSearch {
@@ -71,16 +71,16 @@ func (p *tablePage) readRows(ctx context.Context, v *visit) error {
 	return nil
 }
 
-// judge sets Doubt and plausible, after the filter has seen the page's rows.
+// judge sets Mistake, Hint and plausible, after the filter has seen the page's rows.
 func (s *rowSearch) judge(filter *tableview.Filter) {
-	if s.plausible {
+	if mistake, ok := errors.AsType[*model.InvalidError](filter.Mistake()); ok && !s.plausible {
+		s.Mistake = mistake.Problem
 		return
 	}
-	s.Doubt = filter.Hint()
-	if mistake, ok := errors.AsType[*model.InvalidError](filter.Mistake()); ok {
-		s.Doubt = mistake.Problem
+	s.plausible = s.plausible || filter.HasDecoded()
+	if s.Count == 0 {
+		s.Hint = filter.Hint()
 	}
-	s.plausible = s.Doubt == ""
 }
 
 func (p *tablePage) examine(v *visit, filter *tableview.Filter, row tableview.Row) {
@@ -91,6 +91,7 @@ func (p *tablePage) examine(v *visit, filter *tableview.Filter, row tableview.Ro
 	case !match:
 	case !p.Counting:
 		p.Rows = append(p.Rows, p.describe(v, row))
+		p.Count++
 	case row.Item.ModRevision != 0: // An index may list a row that does not exist.
 		p.Count++
 	}

@@ -93,6 +93,7 @@ func (v *visit) admit(w http.ResponseWriter, r *http.Request) bool {
 func (c *console) viewer(r *http.Request) (user string, signOut bool) {
 	var err error
 	switch {
+	case c.lacksCertificate(r): // The name would confirm a token that admit does not check.
 	case c.Identify != nil:
 		user, err = c.Identify(r.WithContext(budget.Without(r.Context())))
 	case c.authEnabled():
