@@ -30,12 +30,12 @@ var errLeadingKeyChanged = errors.New("the key " + consumerkeys.Leading + " was 
 // otherwise. The store prefers leaders that are in this call, and does not move their leadership for balance. A
 // learner waits until it is a voter.
 //
-// lead must return promptly once its context is canceled. If the leadership ends, context.Cause matches
-// coord.ErrLeadershipLost. A planned handover, such as [Store.Transfer], [Host.Drain], [Host.Close] or the leader's
-// removal, cancels lead and waits up to two seconds for it. The store takes writes meanwhile. If the handover fails,
-// lead is called again. A leader that is cut off is canceled after the LeaderTimeout, 0.5 s by default, and a paused
-// process only after it resumes. The next function may have started by then. So require coord.Fence(ctx) in each
-// transaction, and send the token to other resources.
+// lead must return promptly once its context is canceled. context.Cause then matches ErrClosed if the store closes, and
+// coord.ErrLeadershipLost if the leadership ends in another way. A planned handover, such as [Store.Transfer],
+// [Host.Drain], [Host.Close] or the leader's removal, cancels lead and waits up to two seconds for it. The store takes
+// writes meanwhile. If the handover fails, lead is called again. A leader that is cut off is canceled after the
+// LeaderTimeout, 0.5 s by default, and a paused process only after it resumes. The next function may have started by
+// then. So require coord.Fence(ctx) in each transaction, and send the token to other resources.
 //
 // If lead returns on its own, another replica that is in this call takes over. Without one, lead is called again after
 // up to a second. If lead panics, another replica takes over and the panic continues. A second call on the same replica

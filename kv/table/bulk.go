@@ -64,7 +64,8 @@ func (b Bound[K, V]) Load(ctx context.Context, rows iter.Seq2[K, V], opts BulkOp
 
 // LoadWith is Load with options for each row, such as its TTL or Deadline. It calls put once for each row, before it
 // takes the next from the sequence. If put is nil or returns no options, opts.Put applies. A TTL counts from when the
-// row is stored. A row whose Deadline has passed is deleted instead, and counts as stored.
+// row is stored. A row whose Deadline has passed is deleted instead, and counts as stored. A Lease that does not
+// exist fails its whole batch, because only the commit finds that.
 //
 // Rows that expire at nearly the same time share a lease, so a load needs far fewer leases than rows; see
 // docs/reference/limits.md.
@@ -130,7 +131,8 @@ func (q Query[S, K, V]) Delete(ctx context.Context, db model.DB, opts BulkOption
 // transaction's own writes, and conflicts like RowsIn: also if another writer adds a row to the selection.
 //
 // The transaction can continue after an error about one row. If the rows exceed the limits of a transaction, DeleteIn
-// or the commit fails it with kv.ErrTooLarge, and nothing is deleted.
+// or the commit fails it with kv.ErrTooLarge, and nothing is deleted. Each row that is read through an index counts
+// toward those limits, even if a filter rejects it.
 func (q Query[S, K, V]) DeleteIn(tx *txn.Tx) (int, error) { return q.selection.DeleteIn(tx) }
 
 // Drop removes the table from the store: its rows, its indexes, its ID counter and the records of its schema and

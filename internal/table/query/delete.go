@@ -45,7 +45,7 @@ func (q *Selection) DeleteIn(tx *txn.Tx) (int, error) {
 	})
 	switch {
 	case errors.Is(err, model.ErrTooLarge):
-		return 0, fmt.Errorf("too many rows for DeleteIn; Query.Delete has no limit: %w", err)
+		return 0, fmt.Errorf("DeleteIn has read or deleted too many rows; Query.Delete has no limit: %w", err)
 	case err != nil:
 		return 0, err
 	}
