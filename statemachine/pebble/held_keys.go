@@ -71,18 +71,18 @@ func (h *held) collect(
 	if set == nil {
 		return keys, nil
 	}
+	first := len(keys)
+	latest := make([]uint64, 0, maxHeldKeys)
 	visit := func(key []byte, number uint32) bool {
 		switch {
 		case reverse && bytes.Compare(key, r.from) < 0, !reverse && r.endsBy(key):
 			return false
-		case most == 0:
+		case len(latest) == most:
 			next = key
 			return false
 		}
-		most--
-		if v, held := h.versions.visible(h.keys.latest[number], b); held {
-			keys = append(keys, heldKey{key, v})
-		}
+		keys = append(keys, heldKey{key: key})
+		latest = append(latest, h.keys.latest[number])
 		return true
 	}
 	if reverse {
@@ -90,7 +90,14 @@ func (h *held) collect(
 	} else {
 		set.Ascend(r.from, visit)
 	}
-	return keys, next
+	// The versions lie in the order of writing. A loop of their own lets the processor wait for several at once.
+	found := keys[:first]
+	for i, k := range keys[first:] {
+		if v, held := h.versions.visible(latest[i], b); held {
+			found = append(found, heldKey{k.key, v})
+		}
+	}
+	return found, next
 }
 
 // pruneStep is how many keys pruneKeys looks at without releasing the lock.
