@@ -10,7 +10,7 @@ require (
 	github.com/aws/aws-sdk-go-v2/service/sts v1.57.9
 	github.com/aws/smithy-go v1.35.0
 	github.com/kballard/go-shellquote v0.0.0-20180428030007-95032a82bc51
-	github.com/ledgerkv/ledgerkv v0.0.0-20270110041354-3555883ae0a9
+	github.com/ledgerkv/ledgerkv v0.0.0-20270110075443-cb4281d202bb
 	github.com/minio/minio-go/v7 v7.4.1
 	github.com/stretchr/testify v1.12.1
 )

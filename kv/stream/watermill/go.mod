@@ -4,7 +4,7 @@ go 1.27.0
 
 require (
 	github.com/ThreeDotsLabs/watermill v1.5.3
-	github.com/ledgerkv/ledgerkv v0.0.0-20270110041354-3555883ae0a9
+	github.com/ledgerkv/ledgerkv v0.0.0-20270110075443-cb4281d202bb
 	github.com/sony/gobreaker v1.0.0
 	github.com/stretchr/testify v1.12.1
 )
