@@ -50,7 +50,8 @@ func filters(c *console) {
 func longSearches(c *console) {
 	ballast := strings.Repeat("x", 3<<20) // It counts as read, and is too large to be decoded.
 	rare, other := `{"Rare":true}`, `{"Rare":false}`
-	for i, row := range []string{`{"Rare":true,"Name":"pen"}`, ballast, ballast, ballast, other, ballast, ballast, ballast, rare} {
+	first := `{"Rare":true,"Name":"pen"}`
+	for i, row := range []string{first, ballast, ballast, ballast, other, ballast, ballast, ballast, rare} {
 		c.apply(put(fmt.Sprint("large/row/", i), row))
 	}
 	c.visit("table?name=large&q=0")

@@ -257,7 +257,8 @@ func TestTablesOfAProgram(t *testing.T) {
 	state := clusterOf(t, n, func(c *overview.Cluster) bool { return len(c.Tables) == 2 })
 	require.Equal(t, [][]any{{"orders <b>", 12345.0}}, state.Tables[0].Rows)
 	_, _, body := fetch(t, n, "/")
-	for _, part := range []string{"<h2>Topics</h2>", "orders &lt;b&gt;", `<td class="number">12,345</td>`, "none yet"} {
+	const number = `<td class="number" data-label="Messages">12,345</td>`
+	for _, part := range []string{"<h2>Topics</h2>", "orders &lt;b&gt;", number, "none yet"} {
 		require.Contains(t, body, part)
 	}
 }
