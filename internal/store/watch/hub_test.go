@@ -25,8 +25,8 @@ type past struct {
 	reads int
 }
 
-func (p *past) Revision() model.Revision     { return p.revision }
-func (p *past) Oldest() model.Revision       { return p.oldest }
+func (p *past) Revision() model.Revision                             { return p.revision }
+func (p *past) Oldest() model.Revision                               { return p.oldest }
 func (p *past) Previous([]model.Event, func(*model.Item) bool) error { return nil }
 
 func (p *past) Skip(since model.Revision, _, _ []byte) (model.Revision, bool, error) {
