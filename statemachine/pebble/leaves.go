@@ -15,8 +15,9 @@ const recentDeletes = 512
 // leafIndex has an engine's leaves. It is safe for concurrent use.
 type leafIndex struct {
 	memory *leafMemory
-	// count is the number of leaves. While it is 0, writes take no lock.
-	count atomic.Int64
+	// inUse is set before the first leaf is added. Until then, writes take no lock. It stays set, because there is
+	// no leaf either while the only one is being replaced, and a write must wait for the new one.
+	inUse atomic.Bool
 	// horizon is the revision up to which leaves forget deletes.
 	horizon atomic.Uint64
 	// Only the writer uses these. nextHorizon follows horizon once deletes has reached recentDeletes.
@@ -98,16 +99,15 @@ func (x *leafIndex) find(r keyRange, reverse bool) (part keyRange, _ *leaf) {
 func (x *leafIndex) add(l *leaf) {
 	if x.byFrom == nil {
 		x.byFrom = keyset.New[*leaf]()
+		x.inUse.Store(true)
 	}
 	x.byFrom.Add(l.from, l)
-	x.count.Add(1)
 	x.memory.charge(l, l.size())
 }
 
 // remove removes a leaf. REQUIRES: mu.
 func (x *leafIndex) remove(l *leaf) {
 	x.byFrom.Remove(l.from)
-	x.count.Add(-1)
 	x.memory.charge(l, 0)
 	l.data, l.slots = nil, nil // The set may still point to it.
 }
@@ -142,7 +142,7 @@ func (x *leafIndex) write(ev *statemachine.Event, scratch *[]byte) {
 
 // covers reports whether a key has a leaf, without making readers wait.
 func (x *leafIndex) covers(key []byte) bool {
-	if x.count.Load() == 0 {
+	if !x.inUse.Load() {
 		return false
 	}
 	x.mu.RLock()

@@ -296,7 +296,9 @@ func TestALeafDoesNotHideAShortLivedKey(t *testing.T) {
 	t.Parallel()
 	e := tinyCacheEngine(t, 1<<20)
 	firstKey(t, e, false)
-	require.EqualValues(t, 1, e.scope.leaves.count.Load())
+	first := e.scope.leaves.from(nil)
+	require.NotNil(t, first)
+	require.Same(t, first, e.scope.leaves.before(nil), "there is one leaf")
 
 	b := e.Begin()
 	rev := b.Advance()
