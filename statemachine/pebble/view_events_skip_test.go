@@ -60,20 +60,28 @@ func TestSkipEventsFindsTheFirstEventOfARange(t *testing.T) {
 	}
 }
 
-func TestSkipEventsDeclinesManyKeys(t *testing.T) {
+func TestSkipEventsDeclinesMoreKeysThanItsLimit(t *testing.T) {
 	t.Parallel()
-	e := openHeld(t, vfs.NewMem())
-	overwrite(t, e, 2*maxSkipKeys, 2*maxSkipKeys, 8)
-	v, err := e.view(statemachine.Latest)
-	require.NoError(t, err)
-	defer v.Close()
-	for _, where := range []string{"held", "stored"} {
-		next, ok, err := v.SkipEvents(5, nil, nil)
+	for _, keys := range []int{maxSkipKeys - 1, maxSkipKeys, maxSkipKeys + 1, 2 * maxSkipKeys} {
+		e := tinyCacheEngine(t, 1<<20)
+		changeKeys(t, e, 0, keys, true)
+		changeKeys(t, e, keys, keys+1, true) // This key is outside the range.
+		changeKeys(t, e, keys-1, keys, true)
+		v, err := e.view(statemachine.Latest)
 		require.NoError(t, err)
-		require.False(t, ok, where)
-		require.EqualValues(t, 5, next, where)
-		foldAll(t, e)
+		want := 3
+		if keys > maxSkipKeys {
+			want = 2
+		}
+		for _, where := range []string{"held", "stored"} {
+			next, ok, err := v.SkipEvents(2, nil, numberedKey(keys))
+			require.NoError(t, err)
+			require.Equal(t, keys <= maxSkipKeys, ok, "%d %s keys", keys, where)
+			require.EqualValues(t, want, next, "%d %s keys", keys, where)
+			foldAll(t, e)
+		}
+		_, _, err = v.SkipEvents(0, nil, nil)
+		require.ErrorIs(t, err, statemachine.ErrCompacted)
+		require.NoError(t, v.Close())
 	}
-	_, _, err = v.SkipEvents(0, nil, nil)
-	require.ErrorIs(t, err, statemachine.ErrCompacted)
 }
