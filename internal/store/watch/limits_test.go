@@ -6,6 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/limits/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/store/watch"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -80,4 +81,31 @@ func TestPreviousValuesOfOneRevisionAreLimited(t *testing.T) {
 	batch, _, err := w.Next()
 	require.NoError(t, err)
 	require.Equal(t, 1000, len(batch.Events), "without previous values")
+}
+
+func TestPreviousValuesMayFillTheirLimitExactly(t *testing.T) {
+	const fit = 64
+	item := model.Item{Value: make([]byte, kvlimit.MaxWatchPreviousBytes/fit-kvlimit.ItemOverheadBytes)}
+	for _, size := range []int{fit - 1, fit, fit + 1} {
+		m := newMachine()
+		m.hub = watch.NewHub(&largePast{past: m.past, item: item})
+		w, err := m.hub.Watch(model.WatchOptions{Revision: 1, Previous: true}, func() {})
+		require.NoError(t, err)
+		m.changes = m.hub.Collect()
+		var keys []string
+		for i := range size {
+			keys = append(keys, fmt.Sprint(i))
+		}
+		m.put(keys...)
+		m.publish()
+
+		batch, _, err := w.Next()
+		if size > fit {
+			require.ErrorIs(t, err, model.ErrTooLarge)
+			continue
+		}
+		require.NoError(t, err)
+		require.Len(t, batch.Events, size)
+		require.NotNil(t, batch.Events[size-1].Previous)
+	}
 }

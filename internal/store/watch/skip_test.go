@@ -1,6 +1,7 @@
 package watch_test
 
 import (
+	"errors"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -47,4 +48,13 @@ func TestAWatcherStopsAskingAHistoryThatCannotSkip(t *testing.T) {
 func TestACompactionThatOnlyASkipMeetsDoesNotEndAWatch(t *testing.T) {
 	h := readUnskippable(t, &model.RevisionError{Err: model.ErrCompacted})
 	require.Equal(t, 10, h.steps)
+}
+
+func TestAFailedSkipIsReported(t *testing.T) {
+	h := &unskippable{past: past{revision: 10, oldest: 1}, skipErr: errors.New("unreadable")}
+	w, err := watch.NewHub(h).Watch(model.WatchOptions{Revision: 1}, func() {})
+	require.NoError(t, err)
+	defer w.Close()
+	_, _, err = w.Next()
+	require.ErrorIs(t, err, h.skipErr)
 }
