@@ -1,6 +1,7 @@
 package undo
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -204,9 +205,22 @@ func (t *trace) watch(ctx context.Context, prefix []byte, first, last model.Revi
 	}
 	s := t.newSearch()
 	s.until = time.Now()
-	s.read = func(opts model.RangeOptions) (model.RangeResult, error) { return t.cluster.Range(ctx, opts) }
+	// The search does without what was compacted or is denied. After any other failure, it could take a user's delete
+	// for an expiry, whose keys return without ReviveAll.
+	var failed error
+	noteFailure := func(err, expected error) {
+		if !errors.Is(err, expected) && !isDenied(err) {
+			failed = cmp.Or(failed, err)
+		}
+	}
+	s.read = func(opts model.RangeOptions) (model.RangeResult, error) {
+		page, err := t.cluster.Range(ctx, opts)
+		noteFailure(err, model.ErrCompacted)
+		return page, err
+	}
 	s.hasLease = func(id model.LeaseID) bool {
 		_, err := t.cluster.LeaseStatus(ctx, id)
+		noteFailure(err, model.ErrLeaseNotFound)
 		return !errors.Is(err, model.ErrLeaseNotFound)
 	}
 	for batch, err := range t.cluster.Watch(ctx, model.WatchOptions{Prefix: prefix, Revision: first, Progress: true}) {
@@ -217,6 +231,9 @@ func (t *trace) watch(ctx context.Context, prefix []byte, first, last model.Revi
 			err = s.observe(batch.Events, time.Time{})
 		} else {
 			err = t.noteUngrouped(batch.Events)
+		}
+		if failed != nil {
+			return fmt.Errorf("undo: examining the deletes since revision %d: %w", first, failed)
 		}
 		if err != nil || batch.Revision >= last {
 			return err
