@@ -60,6 +60,31 @@ func TestAnUndoToAPointRefusesToReviveSeveralDeletes(t *testing.T) {
 	})
 }
 
+func TestARefusalListsTheOldestHundredDeletes(t *testing.T) {
+	const deletes, listed = 103, 100
+	for name, keyOf := range map[string]func(int) int{
+		"oldest key first": func(i int) int { return i },
+		"oldest key last":  func(i int) int { return deletes - 1 - i },
+	} {
+		t.Run(name, func(t *testing.T) {
+			run(t, 1, nil, func(t *testing.T, f *fixture) {
+				good := f.fill("a/", deletes)
+				var want, got []kv.Revision
+				for i := range deletes {
+					time.Sleep(2 * time.Second) // A pause ends a series.
+					want = append(want, f.write(fmt.Sprintf("a/%05d", keyOf(i))))
+				}
+				result, err := undo.Prefix(f.ctx, f.store, undo.Options{Prefix: []byte("a/"), Revision: good})
+				require.ErrorIs(t, err, undo.ErrSeveralDeletes)
+				for _, d := range result.Deletes {
+					got = append(got, d.Revision)
+				}
+				require.Equal(t, want[:listed], got)
+			})
+		})
+	}
+}
+
 func TestADeleteInStepsReturnsWithoutWhatOthersDeletedBetweenThem(t *testing.T) {
 	run(t, 1, nil, func(t *testing.T, f *fixture) {
 		const n = 2*paging.DeleteStepKeys + 50
