@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/table/source"
 	"github.com/ledgerkv/ledgerkv/internal/table/tablecatalog"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
@@ -46,8 +47,10 @@ type sales struct {
 	byTotal *table.Secondary[int, string, saleV2]
 }
 
-func newSales() sales {
-	s := table.New[string, saleV2]("sales")
+func newSales() sales { return salesNamed("sales") }
+
+func salesNamed(name string) sales {
+	s := table.New[string, saleV2](name)
 	s.Migrate("total", func(_ string, row *saleV2) error { return addTotal(row.Price, &row.Total) })
 	return sales{s, table.UniqueIndex(s, "total", func(row saleV2) int { return row.Total })}
 }
@@ -159,6 +162,28 @@ func TestEveryReadMigratesTheRowsOfAnOldVersion(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestPrepareMigratesLateRowsInSeveralBatches(t *testing.T) {
+	for _, late := range []int{source.DefaultBatchRows, 2*source.DefaultBatchRows + 1} {
+		onStore(t, func(t *testing.T, ctx context.Context, store *kv.Store) {
+			beginRollout(t, store)
+			rows := map[string]saleV1{}
+			want := map[string]int{"a": 10}
+			for price := 2; price < late+2; price++ {
+				rows[fmt.Sprint(price)] = saleV1{price}
+				want[fmt.Sprint(price)] = 10 * price
+			}
+			_, err := oldSales().On(store).Load(ctx, maps.All(rows), table.BulkOptions{})
+			require.NoError(t, err)
+			require.Len(t, dump(t, store, "sales/migration/~/"), late)
+
+			require.NoError(t, table.Prepare(ctx, store, newSales()))
+			require.Empty(t, dump(t, store, "sales/migration/~/"))
+			require.Empty(t, dump(t, store, "sales/index/total/1/new/"))
+			requireTotals(t, store, want)
+		})
+	}
 }
 
 func TestEveryReadMigratesWithoutPrepare(t *testing.T) {
