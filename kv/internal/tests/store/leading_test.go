@@ -281,6 +281,20 @@ func TestAStandbyTakesOverFromAFunctionThatReturnsOrPanics(t *testing.T) {
 	})
 }
 
+func TestAFenceEndsWithItsFunctionAlthoughTheReplicaStillLeads(t *testing.T) {
+	withStandbys(t, kvtest.Options{}, func(t *testing.T, c *standbys) {
+		ctx, cancel := context.WithCancel(t.Context())
+		result := c.callOn(ctx, 0, "kv")
+		time.Sleep(time.Second)
+		led := c.inTurns(1)[0].ctx
+		require.True(t, commitsWith(t, c.Store(0), coord.Fence(led)))
+		cancel()
+		require.ErrorIs(t, <-result, context.Canceled)
+		require.False(t, commitsWith(t, c.Store(0), coord.Fence(led)))
+		require.Zero(t, c.Leader())
+	})
+}
+
 func TestASecondCallOnAReplicaWaitsForTheFirst(t *testing.T) {
 	withStandbys(t, kvtest.Options{}, func(t *testing.T, c *standbys) {
 		ctx, cancel := context.WithCancel(t.Context())
