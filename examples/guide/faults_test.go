@@ -13,6 +13,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
 )
 
@@ -32,6 +33,34 @@ func TestOrdersSurviveRandomFaults(t *testing.T) {
 		c.AddReplicas(3)
 		c.StopReplicas(0, 1, 2)
 		buyer.requireConfirmations(t) // of every acknowledged order
+	})
+}
+
+func TestTheServiceRestartsOnFullDisks(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := kvtest.NewWith(t, 3, kvtest.Options{Configure: func(_ int, opts *kv.HostOptions) {
+			opts.Node.FS.(interface{ SetCapacity(uint64) }).SetCapacity(2 << 20)
+			opts.Groups[0].SegmentSize = 1 << 16
+		}})
+		store := c.Store(0)
+		requireRuns := func() {
+			ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+			defer cancel()
+			var prepared atomic.Bool
+			err := work(ctx, store, &prepared)
+			require.Error(t, ctx.Err(), "the service has ended early: %v", err)
+			require.True(t, prepared.Load())
+		}
+		requireRuns()
+		for refusals := 0; refusals < 4; {
+			if _, err := store.Stream("filler").Append(t.Context(), make([]byte, 12<<10)); err != nil {
+				refusals++
+				time.Sleep(time.Second)
+			}
+		}
+		requireRuns()
+		require.ErrorIs(t, store.Stream("placed").SetRetention(t.Context(), kv.Retention{}), kv.ErrDiskFull)
+		require.ErrorIs(t, store.Stream("new").SetRetention(t.Context(), kv.Retention{}), kv.ErrDiskFull)
 	})
 }
 

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/streams/openbatch"
+	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/internal/base/outcome"
 )
 
@@ -43,9 +44,15 @@ func (s *Stream) AppendMessage(ctx context.Context, m Message) (offset uint64, e
 }
 
 // SetRetention sets the stream's retention. It creates the stream if necessary. An embedded store waits for the
-// outcome through a loss of its leader, even if ctx has no deadline.
+// outcome through a loss of its leader, even if ctx has no deadline. If the stream already has that retention,
+// SetRetention succeeds on full disks too, so that a service that calls it at each start can still start.
 func (s *Stream) SetRetention(ctx context.Context, r Retention) error {
 	_, err := s.db.Txn(outcome.Patient(ctx), Do(SetRetention(s.name, r)))
+	if fault.Is(err, fault.New(fault.DiskFull, "")) {
+		if info, readErr := s.Info(ctx); readErr == nil && info.Retention == r {
+			return nil
+		}
+	}
 	return err
 }
 
