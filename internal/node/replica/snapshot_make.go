@@ -283,7 +283,9 @@ func (m *snapshots) snapshotDurable(k *snapshotInProgress) {
 // noteFailure logs a failed snapshot and delays the next one, which is still due. Applier,
 // snapshots loop.
 func (s *snapshotState) noteFailure(err error) {
-	s.log.Error("a snapshot could not be made; the log is kept", "err", err)
+	if !errors.Is(err, statemachine.ErrClosed) { // A closing node interrupts its machines; see statemachine.Stopper.
+		s.log.Error("a snapshot could not be made; the log is kept", "err", err)
+	}
 	s.postpone()
 }
 

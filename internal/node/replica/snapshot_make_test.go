@@ -3,6 +3,8 @@ package replica
 import (
 	"encoding/binary"
 	"errors"
+	"fmt"
+	"log/slog"
 	"slices"
 	"strings"
 	"testing"
@@ -13,6 +15,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/base/disk"
 	"github.com/ledgerkv/ledgerkv/internal/node/config"
 	"github.com/ledgerkv/ledgerkv/internal/node/loop"
+	"github.com/ledgerkv/ledgerkv/internal/node/nodetest"
 	"github.com/ledgerkv/ledgerkv/raft"
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
@@ -99,6 +102,16 @@ func TestAnImageThatFailedIsTriedAgainAfterAPause(t *testing.T) {
 		meta, ok := h.r.snapshots.store.Newest()
 		require.True(t, ok)
 		require.Equal(t, raft.Index(h.r.progress.applied.Load()), meta.Base.ID.Index)
+	}
+}
+
+func TestASnapshotThatClosingInterruptsIsNoError(t *testing.T) {
+	for cause, logged := range map[error]bool{statemachine.ErrClosed: false, statemachine.ErrFailed: true} {
+		var log strings.Builder
+		s := snapshotState{log: slog.New(slog.NewTextHandler(&log, nil)), clock: &nodetest.Clock{}}
+		s.noteFailure(fmt.Errorf("reading: %w", cause))
+		require.Equal(t, logged, strings.Contains(log.String(), "level=ERROR"), cause)
+		require.True(t, s.failed.Load())
 	}
 }
 
