@@ -202,7 +202,7 @@ func (p *periodic) advance(ctx context.Context) (last, now time.Time, err error)
 	if !full && !permanent && !errors.Is(err, model.ErrTooLarge) {
 		return last, now, err
 	}
-	// Limits and rights that suffice for release 0.5 must not stop the job, and the tick's key alone prevents repeats.
+	// A limit or right that refuses the plan must not stop the job, and the tick's key alone prevents repeats.
 	refusal := err
 	last, now, err = p.update(ctx, false)
 	switch {

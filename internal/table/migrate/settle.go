@@ -89,7 +89,7 @@ func (t *Table) settleRow(tx *txn.Tx, s owed.State, storeKey []byte, limit *sour
 	if err != nil {
 		return false, err
 	}
-	if !found { // A program of release 0.11 has deleted it.
+	if !found { // The row was deleted, or has expired, and its mark remains.
 		limit.Add(0)
 		return false, t.owed.WriteMark(tx, row, mark.Cleared())
 	}

@@ -121,7 +121,7 @@ func (p *plan) bareEncoding(v reflect.Value, a attempt, inInterface bool) []byte
 	if p.equalScalars(v, read) {
 		return data
 	}
-	// Release 0.5 passes a verbatim string to its method, and must get what it would have stored itself.
+	// ForIndexes passes a verbatim string to its method, and must get what the methods would have stored.
 	before, ok := p.throughMethods(v)
 	fits := p.format == msgpackFormat && v.Kind() == reflect.String && v.Len() <= math.MaxUint16
 	if !fits || !ok || !read.Equal(before) {
