@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"html"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -131,8 +132,11 @@ func (h Headline) SVG(r *Report) string {
 	return b.String()
 }
 
-// panel draws a bar for each column, on a linear scale from zero.
+// panel draws a bar for each column that was measured, on a linear scale from zero.
 func (row HeadlineRow) panel(b *strings.Builder, r *Report, columns []HeadlineColumn) {
+	columns = slices.DeleteFunc(slices.Clone(columns), func(c HeadlineColumn) bool {
+		return row.result(r, c).Spread(row.Figure).Max <= 0
+	})
 	top := 0.0
 	for _, c := range columns {
 		top = max(top, row.result(r, c).Spread(row.Figure).Max)
@@ -141,13 +145,16 @@ func (row HeadlineRow) panel(b *strings.Builder, r *Report, columns []HeadlineCo
 	for i, c := range columns {
 		y, s := (i+1)*panelLine, row.result(r, c).Spread(row.Figure)
 		fmt.Fprintf(b, `<text y="%d">%s</text>`+"\n", y+13, html.EscapeString(c.Title))
-		if s.Max <= 0 {
-			continue
-		}
 		x := func(v float64) float64 { return panelLabel + v/top*panelBar }
 		fmt.Fprintf(b, `<rect x="%d" y="%d" width="%.1f" height="16" fill="%s"/>`,
 			panelLabel, y, x(s.Median)-panelLabel, html.EscapeString(c.Color))
 		fmt.Fprintf(b, `<line x1="%.1f" x2="%.1f" y1="%d" y2="%[3]d"/>`, x(s.Min), x(s.Max), y+8)
-		fmt.Fprintf(b, `<text x="%.1f" y="%d">%s</text>`+"\n", x(s.Max)+5, y+13, row.Figure.text(s.Median))
+		fmt.Fprintf(b, `<text x="%.1f" y="%d">%s</text>`+"\n", x(s.Max)+5, y+13, row.Figure.text(twoDigits(s.Median)))
 	}
+}
+
+// twoDigits rounds to two significant digits, because further ones differ between runs.
+func twoDigits(v float64) float64 {
+	rounded, _ := strconv.ParseFloat(strconv.FormatFloat(v, 'e', 1, 64), 64)
+	return rounded
 }

@@ -314,6 +314,24 @@ func TestHeadlineHoldsTargetsAgainstTheBestPeer(t *testing.T) {
 	require.NotRegexp(t, `NaN|Inf|%!|href`, svg)
 }
 
+func TestTheChartRoundsItsFiguresAndOmitsWhatWasNotMeasured(t *testing.T) {
+	r, p := made(), report.Point{Workers: 256}
+	r.Add("ours", "append", load.ThreeNodes, p, sample(0, 94_812, 256))
+	h := report.Headline{
+		Rows: []report.HeadlineRow{
+			{Title: "put", Workload: "put", Point: p, Figure: report.Rate, Charted: true},
+			{Title: "append", Workload: "append", Point: p, Figure: report.Rate, Charted: true},
+		},
+		Columns: []report.HeadlineColumn{
+			{Title: "A", System: "ours", Color: "red"}, {Title: "B", System: "theirs", Color: "gray"},
+		},
+	}
+	svg := h.SVG(r)
+	require.Contains(t, svg, ">95,000/s<")
+	require.Equal(t, 2, strings.Count(svg, ">A<"))
+	require.Equal(t, 1, strings.Count(svg, ">B<"))
+}
+
 func TestRoundsAreCountedWithoutMachineLimits(t *testing.T) {
 	r, out := made(), new(bytes.Buffer)
 	r.Limits = nil

@@ -38,7 +38,7 @@ var headline = report.Headline{
 		{Title: "transaction of 10 puts, 256 callers", Workload: "txn-10", Point: busy, Figure: report.Rate,
 			Charted: true},
 		{Title: "linearizable get, 256 callers", Workload: "get", Point: busy, Figure: report.Rate, Charted: true},
-		{Title: "90 % gets, 10 % puts, 256 callers", Workload: "mix-90-10", Point: busy, Figure: report.Rate,
+		{Title: "log append of 1 KiB, 256 callers", Workload: "append", Point: busy, Figure: report.Rate,
 			Charted: true},
 		{Title: "transfer among 10,000 accounts, one caller, 2 ms round trip", Workload: "transfer-2ms",
 			Point: oneCaller, Figure: report.Rate},
@@ -138,7 +138,7 @@ func (s *Settings) engineTargets() (targets []report.Target) {
 	size := func(n uint64) report.Point { return report.Point{Size: scaled(n, s.Scale)} }
 	libraries := []string{raftMap, raftBolt, dragonboat, boatOnDisk}
 	for _, row := range headline.Rows {
-		if row.Charted || row.Figure == report.P99 {
+		if slices.Contains([]string{"put", "txn-10", "get", "put-rate"}, row.Workload) {
 			at(row.Workload, row.Point, row.Figure)
 			add("Pebble "+row.Workload+" against dragonboat on Pebble", onDisk, boatOnDisk)
 		}
@@ -153,6 +153,8 @@ func (s *Settings) engineTargets() (targets []report.Target) {
 	add("Pebble put against etcd", onDisk, etcd)
 	add("Pebble put against dragonboat's map", onDisk, dragonboat)
 	add("B-tree put against the best library", inMemory, libraries...)
+	at("append", busy, report.Rate)
+	add("log append against the best library", onDisk, raftMap, dragonboat)
 	at("txn-10", busy, report.Rate)
 	add("Pebble txn-10 against the B-tree", onDisk, inMemory)
 	at("large-10m", busy, report.Rate)

@@ -28,7 +28,7 @@ func peer(name string, weaker ...load.Kind) load.System {
 			Kinds: []load.Kind{load.Put, load.Get, load.Txn, load.Transfer}}}
 	}
 	return described{info: load.Info{Name: name, Shapes: embedded, Groups: name == dragonboat, Weaker: weaker,
-		Kinds: []load.Kind{load.Put, load.Get, load.Txn}}}
+		Kinds: []load.Kind{load.Put, load.Get, load.Txn, load.Append}}}
 }
 
 func TestHeadlineMeasuresItsTargetsInEveryRoundWithinItsTime(t *testing.T) {
