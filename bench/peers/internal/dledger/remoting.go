@@ -22,12 +22,20 @@ const (
 // success is the code of a successful response.
 const success = 200
 
-// request is the JSON body of every request that this package sends. Byte slices are base64-encoded.
+// request is the JSON body of every request that this package sends. DLedger takes bytes as signed numbers.
 type request struct {
 	Group      string `json:"group"`
 	RemoteID   string `json:"remoteId"`
-	Body       []byte `json:"body,omitempty"`
+	Body       []int8 `json:"body,omitempty"`
 	BeginIndex *int64 `json:"beginIndex,omitempty"`
+}
+
+func signed(bytes []byte) []int8 {
+	numbers := make([]int8, len(bytes))
+	for i, b := range bytes {
+		numbers[i] = int8(b)
+	}
+	return numbers
 }
 
 // response is the body of every response.
@@ -36,7 +44,7 @@ type response struct {
 	LeaderID string `json:"leaderId"`
 	Index    int64  `json:"index"`
 	Entries  []struct {
-		Body []byte `json:"body"`
+		Body []int8 `json:"body"`
 	} `json:"entries"`
 }
 

@@ -25,7 +25,7 @@ var project embed.FS
 
 const (
 	group   = "bench"
-	version = "0.3.2"
+	version = "0.4.3"
 )
 
 // Present reports whether this machine has what DLedger needs: java, javac and mvn.
@@ -40,10 +40,9 @@ func (System) Info() load.Info {
 		Settings: []string{
 			"file store; it flushes in the background and offers nothing else: " +
 				"what is acknowledged is in the memory of a quorum",
-			"push in batches on (off by default): larger batches under load",
-			"everything else by default: pending limit 10,000, acknowledgement within 2.5 s",
+			"default settings: pending limit 10,000, acknowledgement within 2.5 s",
 			"three JVMs with 1 GiB of heap at most; called over its own protocol " +
-				"(RocketMQ remoting, JSON with base64), four connections to the leader",
+				"(RocketMQ remoting, JSON with a number for each byte), four connections to the leader",
 		},
 		Shapes: []load.Shape{load.ThreeProcessesRemote},
 		Kinds:  []load.Kind{load.Append, load.LogGet},
@@ -237,7 +236,7 @@ func (c *cluster) lost(leader string) {
 }
 
 func (c *cluster) Do(ctx context.Context, op *load.Op) (load.Done, error) {
-	code, ask := askAppend, &request{Group: group, Body: op.Value}
+	code, ask := askAppend, &request{Group: group, Body: signed(op.Value)}
 	switch op.Kind {
 	case load.Append:
 	case load.LogGet:

@@ -9,7 +9,6 @@ public final class Node {
         config.setSelfId(args[0]);
         config.setPeers(args[1]);
         config.setStoreBaseDir(args[2]);
-        config.setEnableBatchPush(true);
         config.init();
         DLedgerServer server = new DLedgerServer(config);
         server.startup();

@@ -8,7 +8,7 @@
     <dependency>
       <groupId>io.openmessaging.storage</groupId>
       <artifactId>dledger</artifactId>
-      <version>0.3.2</version>
+      <version>0.4.3</version>
     </dependency>
     <dependency> <!-- drops what it would log -->
       <groupId>org.slf4j</groupId>
