@@ -29,12 +29,12 @@ func isFormer(catalog *archive.Catalog, present archive.Target, id raft.GroupID)
 }
 
 // storeAt returns the GroupID that selects the store which had the present one's name at the target's time.
-func storeAt(ctx context.Context, catalog *archive.Catalog, present archive.Target) raft.GroupID {
+func storeAt(ctx context.Context, catalog *archive.Catalog, present archive.Target) (raft.GroupID, error) {
 	if present.Time.IsZero() || !knowsOwner(catalog) {
-		return present.GroupID
+		return present.GroupID, nil
 	}
 	if present.GroupID < clustercatalog.MinCreatedID || present.Time.Before(clustercatalog.CreatedAt(present.GroupID)) {
-		return 0 // The archive chooses.
+		return 0, nil // The archive chooses.
 	}
 	// The present store, B, was created before the target's time, and the archive may name another for that time:
 	//
@@ -43,12 +43,15 @@ func storeAt(ctx context.Context, catalog *archive.Catalog, present archive.Targ
 	//
 	// IDs grow with time, A < B < C, so the higher one is right in both cases.
 	byName := archive.Target{Group: present.Group, Time: present.Time}
-	if series, err := catalog.Find(byName); err == nil {
-		if readers, err := series.Read(ctx, byName); err == nil {
-			return max(present.GroupID, readers[0].ID)
-		}
+	series, err := catalog.Find(byName)
+	if err != nil {
+		return present.GroupID, nil // The archive names no store for that time.
 	}
-	return present.GroupID
+	readers, err := series.Read(ctx, byName)
+	if err != nil {
+		return 0, err
+	}
+	return max(present.GroupID, readers[0].ID), nil
 }
 
 // knowsOwner reports whether an archive names its cluster. Otherwise a store with another ID may be a stranger's.

@@ -1,6 +1,9 @@
 package undo_test
 
 import (
+	"context"
+	"errors"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -42,6 +45,50 @@ func TestATimeSelectsTheStoreThatHadTheName(t *testing.T) {
 			run(t, 3, nil, func(t *testing.T, f *fixture) { checkFormerStore(t, f, renew) })
 		})
 	}
+}
+
+// failingArchive fails one download: the one that takes left to 0.
+type failingArchive struct {
+	archive.Storage
+	left atomic.Int64
+}
+
+var errDownload = errors.New("the download has failed")
+
+func (s *failingArchive) Get(ctx context.Context, name string) ([]byte, error) {
+	if s.left.Add(-1) == 0 {
+		return nil, errDownload
+	}
+	return s.Storage.Get(ctx, name)
+}
+
+// Without the archive's answer, the undo can't know which store had the name at its time.
+func TestEachFailedDownloadStopsAnUndoToATime(t *testing.T) {
+	run(t, 3, nil, func(t *testing.T, f *fixture) {
+		storage := &failingArchive{Storage: archive.Dir(t.TempDir())}
+		f.createAcme("n1")
+		f.store = f.Host(0).Store("acme")
+		f.write("a/1=old")
+		backUp := func() {
+			_, err := f.Client().Backup(f.ctx, archive.New(storage, archive.Options{}), archive.BackupOptions{})
+			require.NoError(t, err)
+		}
+		backUp()
+		before := moment()
+		f.write("a/")
+		backUp()
+		for n := int64(1); ; n++ {
+			storage.left.Store(n)
+			opts := undo.Options{All: true, Time: before, Archive: archive.New(storage, archive.Options{}), DryRun: true}
+			_, err := undo.Prefix(f.ctx, f.store, opts)
+			if storage.left.Load() > 0 {
+				require.NoError(t, err)
+				require.Greater(t, n, int64(1))
+				return
+			}
+			require.ErrorIs(t, err, errDownload, "download %d", n)
+		}
+	})
 }
 
 func checkFormerStore(t *testing.T, f *fixture, renew func(*fixture)) {

@@ -65,7 +65,9 @@ func (p *plan) fromArchive(ctx context.Context) error {
 	target.Time = p.opts.Time
 	target.Revision = int64(p.opts.Revision)
 	present := target
-	target.GroupID = storeAt(ctx, catalog, target)
+	if target.GroupID, err = storeAt(ctx, catalog, target); err != nil {
+		return err
+	}
 	series, err := catalog.Find(target)
 	if err != nil {
 		return err
