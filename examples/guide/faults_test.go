@@ -42,8 +42,7 @@ func TestTheServiceRestartsOnFullDisks(t *testing.T) {
 			opts.Node.FS.(interface{ SetCapacity(uint64) }).SetCapacity(2 << 20)
 			opts.Groups[0].SegmentSize = 1 << 16
 		}})
-		store := c.Store(0)
-		requireRuns := func() {
+		requireRuns := func(store *kv.Store) {
 			ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 			defer cancel()
 			var prepared atomic.Bool
@@ -51,14 +50,22 @@ func TestTheServiceRestartsOnFullDisks(t *testing.T) {
 			require.Error(t, ctx.Err(), "the service has ended early: %v", err)
 			require.True(t, prepared.Load())
 		}
-		requireRuns()
-		for refusals := 0; refusals < 4; {
-			if _, err := store.Stream("filler").Append(t.Context(), make([]byte, 12<<10)); err != nil {
-				refusals++
-				time.Sleep(time.Second)
+		c.SetLeader(0)
+		store := c.Store(0)
+		requireRuns(store)
+		for appends, refusals := 0, 0; refusals < 10; appends++ { // The first refusals come while space is reclaimed.
+			require.Less(t, appends, 1000)
+			_, err := store.Stream("filler").Append(t.Context(), make([]byte, 12<<10))
+			if err == nil {
+				refusals = 0
+				continue
 			}
+			require.ErrorIs(t, err, kv.ErrDiskFull)
+			refusals++
+			time.Sleep(time.Second)
 		}
-		requireRuns()
+		requireRuns(store)
+		requireRuns(c.Store(1))
 		require.ErrorIs(t, store.Stream("placed").SetRetention(t.Context(), kv.Retention{}), kv.ErrDiskFull)
 		require.ErrorIs(t, store.Stream("new").SetRetention(t.Context(), kv.Retention{}), kv.ErrDiskFull)
 	})

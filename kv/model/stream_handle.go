@@ -48,12 +48,17 @@ func (s *Stream) AppendMessage(ctx context.Context, m Message) (offset uint64, e
 // SetRetention succeeds on full disks too, so that a service that calls it at each start can still start.
 func (s *Stream) SetRetention(ctx context.Context, r Retention) error {
 	_, err := s.db.Txn(outcome.Patient(ctx), Do(SetRetention(s.name, r)))
-	if fault.Is(err, fault.New(fault.DiskFull, "")) {
-		if info, readErr := s.Info(ctx); readErr == nil && info.Retention == r {
-			return nil
-		}
+	if fault.Is(err, fault.New(fault.DiskFull, "")) && s.hasRetention(ctx, r) {
+		return nil
 	}
 	return err
+}
+
+func (s *Stream) hasRetention(ctx context.Context, r Retention) bool {
+	ctx, cancel := context.WithTimeout(ctx, 3*time.Second) // A replica without space may never catch up for the read.
+	defer cancel()
+	info, err := s.Info(ctx)
+	return err == nil && info.Retention == r
 }
 
 // Trim removes the messages before offset; see [TrimStream]. The other messages keep their offsets.
