@@ -88,7 +88,7 @@ func (s *applyState) maybeSnapshot() {
 		err = s.beginSnapshot(base, mayCheckpoint)
 	}
 	if err != nil {
-		s.snapshots.noteFailure(err)
+		s.r.snapshotFailed(err)
 	}
 }
 

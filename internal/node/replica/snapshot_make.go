@@ -173,7 +173,7 @@ func (m *snapshots) writeNext(k *snapshotInProgress) (more bool) {
 		}
 		if err != nil {
 			k.replica.repairEngine(err)
-			k.replica.snapshots.noteFailure(err)
+			k.replica.snapshotFailed(err)
 			k.replica.snapshots.space.noteFailure(err, clock.Monotonic())
 			m.endWriting(k)
 			return false
@@ -280,16 +280,17 @@ func (m *snapshots) snapshotDurable(k *snapshotInProgress) {
 	r.tell(freeLog{})
 }
 
-// noteFailure logs a failed snapshot and delays the next one, which is still due. Applier,
+// snapshotFailed logs a failed snapshot and delays the next one, which is still due. Applier,
 // snapshots loop.
-func (s *snapshotState) noteFailure(err error) {
-	if !errors.Is(err, statemachine.ErrClosed) { // A closing node interrupts its machines; see statemachine.Stopper.
-		s.log.Error("a snapshot could not be made; the log is kept", "err", err)
+func (r *Replica) snapshotFailed(err error) {
+	interrupted := errors.Is(err, statemachine.ErrClosed) && r.Node.Stopping() // See statemachine.Stopper.
+	if !interrupted {
+		r.snapshots.log.Error("a snapshot could not be made; the log is kept", "err", err)
 	}
-	s.postpone()
+	r.snapshots.postpone()
 }
 
-// postpone is noteFailure without the log message.
+// postpone is snapshotFailed without the log message.
 func (s *snapshotState) postpone() {
 	s.failed.Store(true)
 	s.notBefore.Store(int64(s.clock.Monotonic().Add(failurePause)))
@@ -330,7 +331,7 @@ func (m *snapshots) startWriting(
 	}
 	var err error
 	if k.writer, err = r.snapshots.store.Create(base); err != nil {
-		r.snapshots.noteFailure(err)
+		r.snapshotFailed(err)
 		m.endWriting(k)
 		return
 	}

@@ -15,7 +15,6 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/base/disk"
 	"github.com/ledgerkv/ledgerkv/internal/node/config"
 	"github.com/ledgerkv/ledgerkv/internal/node/loop"
-	"github.com/ledgerkv/ledgerkv/internal/node/nodetest"
 	"github.com/ledgerkv/ledgerkv/raft"
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
@@ -106,13 +105,18 @@ func TestAnImageThatFailedIsTriedAgainAfterAPause(t *testing.T) {
 }
 
 func TestASnapshotThatClosingInterruptsIsNoError(t *testing.T) {
-	for cause, logged := range map[error]bool{statemachine.ErrClosed: false, statemachine.ErrFailed: true} {
+	h := newHandNode(t, 1, handStore())
+	isLogged := func(cause error) bool {
 		var log strings.Builder
-		s := snapshotState{log: slog.New(slog.NewTextHandler(&log, nil)), clock: &nodetest.Clock{}}
-		s.noteFailure(fmt.Errorf("reading: %w", cause))
-		require.Equal(t, logged, strings.Contains(log.String(), "level=ERROR"), cause)
-		require.True(t, s.failed.Load())
+		h.r.snapshots.log = slog.New(slog.NewTextHandler(&log, nil))
+		h.r.snapshotFailed(fmt.Errorf("reading: %w", cause))
+		return strings.Contains(log.String(), "level=ERROR")
 	}
+	require.True(t, isLogged(statemachine.ErrClosed), "the node is running")
+	close(h.Stop)
+	require.False(t, isLogged(statemachine.ErrClosed))
+	require.True(t, isLogged(statemachine.ErrFailed))
+	h.Stop = make(chan struct{}) // for Close
 }
 
 // If a snapshot is made and the machine can't be flushed, as on a full disk, only the flush is
