@@ -82,6 +82,12 @@ func isSteady(workload string) bool {
 		isRoutedPut(workload)
 }
 
+func isCharted(workload string) bool {
+	return slices.ContainsFunc(headline.Rows, func(row report.HeadlineRow) bool {
+		return row.Charted && row.Workload == workload
+	})
+}
+
 // headlineCells reduces cells to the points of the headline.
 func (s *Settings) headlineCells(cells []*cell) []*cell {
 	return slices.DeleteFunc(cells, func(c *cell) bool {

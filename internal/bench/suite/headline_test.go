@@ -40,6 +40,11 @@ func TestHeadlineMeasuresItsTargetsInEveryRoundWithinItsTime(t *testing.T) {
 	require.NoError(t, flags.Parse([]string{"-headline"}))
 	require.NoError(t, s.finish(nil, all))
 	require.Equal(t, steadyWindow, s.plan(s.measured(all), 0)[0].Window)
+	for _, c := range s.plan(s.measured(all), 0) {
+		if c.Workload == "get" || c.Workload == "append" {
+			require.Equal(t, []time.Duration{10 * time.Second, 3 * time.Second}, []time.Duration{c.Window, c.WarmUp})
+		}
+	}
 	require.NoError(t, s.finish(map[string]bool{"window": true}, all)) // The short form has the same cells.
 	var sum time.Duration
 	for round := range s.Runs {

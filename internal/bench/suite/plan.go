@@ -50,8 +50,12 @@ func (s *Settings) plan(systems []load.System, round int) []*cell {
 	if s.Headline || s.speed {
 		for _, c := range out {
 			c.includeSweeping(s.Headline && !s.steady)
-			if s.steady && isSteady(c.Workload) {
+			switch {
+			case !s.steady:
+			case isSteady(c.Workload):
 				c.Window = steadyWindow
+			case s.Headline && isCharted(c.Workload): // The caches take seconds to fill.
+				c.Window, c.WarmUp = steadyWindow/2, max(c.WarmUp, 3*time.Second)
 			}
 		}
 	}
