@@ -4,7 +4,7 @@ go 1.27.0
 
 require (
 	github.com/grpc-ecosystem/grpc-gateway/v2 v2.35.0
-	github.com/ledgerkv/ledgerkv v0.0.0-20270110085332-06230f6e2ded
+	github.com/ledgerkv/ledgerkv v0.0.0-20270110115952-c651e8fc1c12
 	github.com/stretchr/testify v1.12.1
 	go.etcd.io/bbolt v1.5.1
 	go.etcd.io/etcd/api/v3 v3.7.5

@@ -4,7 +4,7 @@ go 1.27.0
 
 require (
 	github.com/ThreeDotsLabs/watermill v1.5.3
-	github.com/ledgerkv/ledgerkv v0.0.0-20270110075443-cb4281d202bb
+	github.com/ledgerkv/ledgerkv v0.0.0-20270110115952-c651e8fc1c12
 	github.com/sony/gobreaker v1.0.0
 	github.com/stretchr/testify v1.12.1
 )
