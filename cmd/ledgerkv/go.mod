@@ -5,9 +5,9 @@ go 1.27.0
 require (
 	filippo.io/age v1.4.0
 	github.com/go-logr/logr v1.4.4
-	github.com/ledgerkv/ledgerkv v0.0.0-20270110085353-4ba6d55f3a85
-	github.com/ledgerkv/ledgerkv/kv/archive/remote v0.0.0-20270110085353-4ba6d55f3a85
-	github.com/ledgerkv/ledgerkv/kv/etcd v0.0.0-20270110085353-4ba6d55f3a85
+	github.com/ledgerkv/ledgerkv v0.0.0-20270110120233-0356f9599349
+	github.com/ledgerkv/ledgerkv/kv/archive/remote v0.0.0-20270110120233-0356f9599349
+	github.com/ledgerkv/ledgerkv/kv/etcd v0.0.0-20270110120233-0356f9599349
 	github.com/spf13/cobra v1.10.2
 	github.com/spf13/pflag v1.1.0
 	github.com/stretchr/testify v1.12.1
